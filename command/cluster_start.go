@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/membership"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -41,10 +42,10 @@ func (m *machine) start(ctx context.Context, e *env, foreground bool) error {
 	case foreground:
 		return startConfigured(ctx, e, conf)
 	case !cluster.HasSystemd() && m.service().Restart:
-		e.ui.Hintf("stop the agent, and start it again with: agent start -config %s", output.ShellQuote(m.configDir))
+		e.ui.Hintf("stop the agent, and start it again with: agent start -config %s", phrase.ShellQuote(m.configDir))
 		return nil
 	case !cluster.HasSystemd():
-		e.ui.Hintf("%s is a %s; start the agent with: agent start -config %s", m.Name, m.Role, output.ShellQuote(m.configDir))
+		e.ui.Hintf("%s is a %s; start the agent with: agent start -config %s", m.Name, m.Role, phrase.ShellQuote(m.configDir))
 		return nil
 	}
 	if err := m.service().Start(ctx); err != nil {

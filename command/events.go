@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -99,7 +100,7 @@ func printEvent(ui *output.UI, event sheaf.Event) error {
 	if ok, err := ui.EncodeLine(event, event.Key); ok {
 		return err
 	}
-	line := fmt.Sprintf("%s  %d  %s  %s", event.Time.Local().Format(time.TimeOnly), event.Index, event.Type, output.Escape(event.Key))
+	line := fmt.Sprintf("%s  %d  %s  %s", event.Time.Local().Format(time.TimeOnly), event.Index, event.Type, phrase.Escape(event.Key))
 	switch {
 	case event.Was != "" && event.Was != event.Status:
 		line += fmt.Sprintf("  %s -> %s", event.Was, event.Status)
@@ -107,7 +108,7 @@ func printEvent(ui *output.UI, event sheaf.Event) error {
 		line += "  " + event.Status
 	}
 	if event.Count > 0 {
-		line += "  " + output.Count(event.Count, "partition")
+		line += "  " + phrase.Count(event.Count, "partition")
 		if len(event.Partitions) > 0 {
 			line += ": " + event.Partitions.String()
 		}
@@ -119,10 +120,10 @@ func printEvent(ui *output.UI, event sheaf.Event) error {
 		line += "  on " + output.NodeID(event.Node)
 	}
 	if event.Reason != "" {
-		line += "  " + output.Escape(event.Reason)
+		line += "  " + phrase.Escape(event.Reason)
 	}
 	if event.By != "" {
-		line += "  by " + output.Escape(event.By)
+		line += "  by " + phrase.Escape(event.By)
 	}
 	_, err := fmt.Fprintln(ui.Stdout, line)
 	return err

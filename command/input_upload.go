@@ -5,7 +5,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/job/upload"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 func inputUpload(e *env) *cobra.Command {
@@ -19,12 +19,12 @@ func inputUpload(e *env) *cobra.Command {
 				return err
 			}
 			root := userfile.ExpandHome(args[0])
-			got, err := upload.Send(c.Context(), client, upload.Tree{Root: root}, upload.Printer(e.ui.Stderr, output.Escape(root)))
+			got, err := upload.Send(c.Context(), client, upload.Tree{Root: root}, upload.Printer(e.ui.Stderr, phrase.Escape(root)))
 			if err != nil {
 				return err
 			}
 			if !e.ui.Structured() {
-				e.ui.Hintf("%s, %s; sent %s", output.Count(got.Files, "file"), output.Bytes(got.Bytes), output.Bytes(got.SentBytes))
+				e.ui.Hintf("%s, %s; sent %s", phrase.Count(got.Files, "file"), phrase.Bytes(got.Bytes), phrase.Bytes(got.SentBytes))
 			}
 			return e.ui.Resultf(got, got.URL, "%s", got.URL)
 		})

@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -94,7 +95,7 @@ func (b *bulkChange) run(ctx context.Context) error {
 		if matched == 0 {
 			b.ui.Hintf("no run matches %s", b.filter)
 		} else {
-			b.ui.Hintf("nothing to %s: all %s %s", b.verb, output.Count(matched, "matching run"), b.skipReason)
+			b.ui.Hintf("nothing to %s: all %s %s", b.verb, phrase.Count(matched, "matching run"), b.skipReason)
 		}
 		return nil
 	}
@@ -106,7 +107,7 @@ func (b *bulkChange) run(ctx context.Context) error {
 		if more := len(runs) - maxListedRuns; more > 0 {
 			fmt.Fprintf(b.ui.Stderr, "and %d more\n", more)
 		}
-		if err := b.ui.Confirm(fmt.Sprintf("%s %s%s?", b.verb, output.Count(len(runs), "run"), b.consequence)); err != nil {
+		if err := b.ui.Confirm(fmt.Sprintf("%s %s%s?", b.verb, phrase.Count(len(runs), "run"), b.consequence)); err != nil {
 			return err
 		}
 	}
@@ -138,7 +139,7 @@ func (b *bulkChange) apply(ctx context.Context, client *api.Client, runs []sheaf
 	if ok, err := b.ui.Encode(changed, output.RunIDs(changed)...); ok {
 		return errors.Join(err, errs)
 	}
-	b.ui.Printf("%s %s\n", output.Count(len(changed), "run"), b.pastTense)
+	b.ui.Printf("%s %s\n", phrase.Count(len(changed), "run"), b.pastTense)
 	return errs
 }
 
@@ -172,7 +173,7 @@ func (b *bulkChange) changeAll(ctx context.Context, client *api.Client, runs []s
 		}
 	}
 	if len(errs) > 0 {
-		return changed, sheaf.ClassOf(errs[0]).Errorf("%s could not be %s", output.Count(len(errs), "run"), b.pastTense).
+		return changed, sheaf.ClassOf(errs[0]).Errorf("%s could not be %s", phrase.Count(len(errs), "run"), b.pastTense).
 			WithCause(errors.Join(errs...))
 	}
 	return changed, ctx.Err()

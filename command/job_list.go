@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -54,7 +55,7 @@ func jobHistory(e *env) *cobra.Command {
 				return err
 			case len(runs) > 0 || e.ui.Structured():
 			case page.filter != "":
-				return exit.Usagef("no run of job %q matches -filter %s", name, output.ShellQuote(page.filter))
+				return exit.Usagef("no run of job %q matches -filter %s", name, phrase.ShellQuote(page.filter))
 			default:
 				return sheaf.NotFound.Errorf("there are no runs of job %q", name).WithField("job").
 					WithHint("`agent job list` lists the runs")

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -262,7 +263,7 @@ func attach(ctx context.Context, ui *output.UI, r *localrun.Record) error {
 		return err
 	}
 	if r.Status == localrun.Silent {
-		return exit.Errorf(exit.Failure, "%s, started in %s: %s", r.ID, output.Escape(r.Dir), r.DescribeSilence())
+		return exit.Errorf(exit.Failure, "%s, started in %s: %s", r.ID, phrase.Escape(r.Dir), r.DescribeSilence())
 	}
 	return r.Outcome()
 }

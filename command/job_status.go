@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -149,7 +150,7 @@ func jobExplain(e *env) *cobra.Command {
 				if reason.Node != "" {
 					node = output.NodeLabel(reason.Name, reason.Node) + ": "
 				}
-				e.ui.Printf("  %s%s\n", node, output.Escape(reason.What))
+				e.ui.Printf("  %s%s\n", node, phrase.Escape(reason.What))
 			}
 			return nil
 		})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // timelineWidth is the width of a lane in characters.
@@ -46,7 +47,7 @@ func printTimeline(ui *output.UI, timeline api.Timeline) error {
 	}
 	start, end := timeline.Start.Local(), timeline.End.Local()
 	ui.Printf("%s to %s, %s; a full bar means %s within its time\n", start.Format(time.DateTime), end.Format(time.TimeOnly),
-		output.Duration(end.Sub(start)), output.Count(peak, "partition"))
+		output.Duration(end.Sub(start)), phrase.Count(peak, "partition"))
 	rows := [][]string{{"NODE", "ENDED", "FAILED", "NOW", ""}}
 	for i, lane := range timeline.Lanes {
 		rows = append(rows, []string{cmp.Or(lane.Name, output.NodeID(lane.Node)), strconv.Itoa(lane.Ended),
@@ -56,7 +57,7 @@ func printTimeline(ui *output.UI, timeline api.Timeline) error {
 		return err
 	}
 	if timeline.Others > 0 {
-		ui.Hintf("%s ran on other nodes", output.Count(timeline.Others, "partition"))
+		ui.Hintf("%s ran on other nodes", phrase.Count(timeline.Others, "partition"))
 	}
 	return nil
 }

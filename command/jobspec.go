@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/jobspec/bacalhau"
 	"github.com/sheaf-run/agent/sheaf"
@@ -142,7 +143,7 @@ func formatJobspecs(ui *output.UI) *cobra.Command {
 				}
 			}
 			if check && changed > 0 {
-				return exit.Usagef("not formatted: %s\nrun `agent fmt` without -check", output.Count(changed, "file"))
+				return exit.Usagef("not formatted: %s\nrun `agent fmt` without -check", phrase.Count(changed, "file"))
 			}
 			return nil
 		})
@@ -172,7 +173,7 @@ func jobInit(ui *output.UI) *cobra.Command {
 				return err
 			}
 			ui.Println(path)
-			ui.Hintf("see what it would run: agent job plan %s", output.ShellQuote(path))
+			ui.Hintf("see what it would run: agent job plan %s", phrase.ShellQuote(path))
 			return nil
 		})
 	c.Flags().StringVar(&template, "template", "glob", "the `KIND` of example: "+strings.Join(jobspec.TemplateNames(), ", "))

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -225,7 +226,7 @@ func (l list[T]) print(ctx context.Context, client *api.Client, value any, items
 	}
 	for _, x := range items {
 		if note := l.note(x.item); note != "" {
-			l.ui.Hintf("%s", output.Escape(note))
+			l.ui.Hintf("%s", phrase.Escape(note))
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -46,7 +47,7 @@ func login(e *env) *cobra.Command {
 			if err := connection.SaveLogin(token.Secret); err != nil {
 				return err
 			}
-			e.ui.Printf("signed in as %s until %s, with policies %s\n", output.Escape(token.Name), tokenExpiry(token.Token),
+			e.ui.Printf("signed in as %s until %s, with policies %s\n", phrase.Escape(token.Name), tokenExpiry(token.Token),
 				strings.Join(token.Policies, ", "))
 			if e.conn.Config().Token != "" {
 				e.ui.Warnf("SHEAF_TOKEN and -token take precedence over the saved token\nunset SHEAF_TOKEN")
@@ -80,7 +81,7 @@ func awaitApproval(ctx context.Context, ui *output.UI, client *api.Client, provi
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(ui.Stderr, "open %s\nand confirm the code %s\n", output.Escape(code.URL), output.Escape(code.UserCode))
+	fmt.Fprintf(ui.Stderr, "open %s\nand confirm the code %s\n", phrase.Escape(code.URL), phrase.Escape(code.UserCode))
 	interval := time.Duration(code.Interval)
 	expiry := time.Now().Add(time.Duration(code.ExpiresIn))
 	warned := false

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -60,7 +61,7 @@ func showMonitor(e *env) *cobra.Command {
 // printLogRecord prints a log record and ignores heartbeats.
 func printLogRecord(ui *output.UI, record api.LogLine) error {
 	if record.Dropped > 0 {
-		ui.Hintf("dropped %s: the connection was too slow", output.Count(record.Dropped, "record"))
+		ui.Hintf("dropped %s: the connection was too slow", phrase.Count(record.Dropped, "record"))
 	}
 	if record.Message == "" && record.Level == "" {
 		return nil
@@ -69,13 +70,13 @@ func printLogRecord(ui *output.UI, record api.LogLine) error {
 		return err
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %-5s %s", record.Time, record.Level, output.Escape(record.Message))
+	fmt.Fprintf(&b, "%s %-5s %s", record.Time, record.Level, phrase.Escape(record.Message))
 	for _, k := range slices.Sorted(maps.Keys(record.Attrs)) {
 		v := record.Attrs[k]
 		if strings.ContainsAny(v, " \t\n\"") || v == "" {
 			v = strconv.Quote(v)
 		}
-		fmt.Fprintf(&b, " %s=%s", k, output.Escape(v))
+		fmt.Fprintf(&b, " %s=%s", k, phrase.Escape(v))
 	}
 	_, err := fmt.Fprintln(ui.Stdout, b.String())
 	return err

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -52,7 +52,7 @@ func namespaceDelete(e *env) *cobra.Command {
 			case listErr != nil && sheaf.ClassOf(listErr) != sheaf.NotFound: // 0.1.0 has no standing jobs
 				e.ui.Warnf("any standing jobs of the namespace were deleted too; they could not be listed: %v", listErr)
 			case len(names) > 0:
-				e.ui.Warnf("deleted %s with the namespace: %s", output.Count(len(names), "standing job"), strings.Join(names, ", "))
+				e.ui.Warnf("deleted %s with the namespace: %s", phrase.Count(len(names), "standing job"), strings.Join(names, ", "))
 			}
 			return nil
 		})

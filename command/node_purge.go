@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -83,9 +84,9 @@ func (p *nodePurger) purgeMatching(ctx context.Context, client *api.Client) erro
 	nodes = slices.DeleteFunc(nodes, func(n sheaf.Node) bool { return n.Status != sheaf.NodeDown })
 	if len(nodes) > 0 && !p.yes {
 		for _, n := range nodes {
-			fmt.Fprintf(p.ui.Stderr, "%s  %s\n", n.ID, output.Escape(n.Name))
+			fmt.Fprintf(p.ui.Stderr, "%s  %s\n", n.ID, phrase.Escape(n.Name))
 		}
-		if err := p.ui.Confirm(fmt.Sprintf("remove %s?", output.Count(len(nodes), "node"))); err != nil {
+		if err := p.ui.Confirm(fmt.Sprintf("remove %s?", phrase.Count(len(nodes), "node"))); err != nil {
 			return err
 		}
 	}
@@ -102,10 +103,10 @@ func (p *nodePurger) purgeMatching(ctx context.Context, client *api.Client) erro
 	}
 	ok, err := p.ui.Encode(removed, ids...)
 	if !ok {
-		p.ui.Printf("%s removed\n", output.Count(len(removed), "node"))
+		p.ui.Printf("%s removed\n", phrase.Count(len(removed), "node"))
 	}
 	if len(errs) > 0 {
-		return sheaf.ClassOf(errs[0]).Errorf("%s could not be removed", output.Count(len(errs), "node")).WithCause(errors.Join(errs...))
+		return sheaf.ClassOf(errs[0]).Errorf("%s could not be removed", phrase.Count(len(errs), "node")).WithCause(errors.Join(errs...))
 	}
 	return err
 }

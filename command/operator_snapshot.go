@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 func snapshotSave(e *env) *cobra.Command {
@@ -63,10 +64,10 @@ func printSnapshot(ui *output.UI, s api.SnapshotInfo) error {
 		return err
 	}
 	ui.Printf("index    %d\nterm     %d\ntime     %s\ncluster  %s\nregion   %s\nruns     %d\nnodes    %d\nsize     %s\n\n",
-		s.Index, s.Term, s.Time.Format(time.RFC3339), s.Cluster, s.Region, s.Runs, s.Nodes, output.Bytes(s.Bytes))
+		s.Index, s.Term, s.Time.Format(time.RFC3339), s.Cluster, s.Region, s.Runs, s.Nodes, phrase.Bytes(s.Bytes))
 	rows := [][]string{{"TABLE", "ROWS", "SIZE"}}
 	for _, table := range s.Tables {
-		rows = append(rows, []string{table.Name, fmt.Sprint(table.Rows), output.Bytes(table.Bytes)})
+		rows = append(rows, []string{table.Name, fmt.Sprint(table.Rows), phrase.Bytes(table.Bytes)})
 	}
 	return ui.Table(rows)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -113,7 +114,7 @@ func formatPeakMemory(peak int64) string {
 	if peak == 0 {
 		return ""
 	}
-	return output.Bytes(peak)
+	return phrase.Bytes(peak)
 }
 
 func formatExitCode(code *int) string {

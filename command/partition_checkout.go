@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/job/checkout"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 func partitionCheckout(e *env) *cobra.Command {
@@ -36,7 +36,7 @@ func partitionCheckout(e *env) *cobra.Command {
 			if strings.HasPrefix(script, "-") {
 				script = "./" + script
 			}
-			e.ui.Hintf("run partition %d: sh %s", index, output.ShellQuote(script))
+			e.ui.Hintf("run partition %d: sh %s", index, phrase.ShellQuote(script))
 			return nil
 		})
 	c.PreRunE = func(_ *cobra.Command, args []string) error {

@@ -20,6 +20,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -40,7 +41,7 @@ func poolApply(e *env) *cobra.Command {
 				return exit.Usagef("%v", err)
 			}
 			if len(src) > launch.MaxFile {
-				return exit.Usagef("%q is larger than the limit of %s", file, output.Bytes(int64(launch.MaxFile)))
+				return exit.Usagef("%q is larger than the limit of %s", file, phrase.Bytes(int64(launch.MaxFile)))
 			}
 			pools, err := launch.ParsePools(file, dialect.ToUTF8(src))
 			if err != nil {
@@ -97,7 +98,7 @@ func poolStatus(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			template := fmt.Sprintf("%s, %s; %s", output.Count(p.Node.Cores, "core"), p.Node.Memory, strings.Join(p.Node.Drivers, ", "))
+			template := fmt.Sprintf("%s, %s; %s", phrase.Count(p.Node.Cores, "core"), p.Node.Memory, strings.Join(p.Node.Drivers, ", "))
 			rows := [][]string{
 				{"name", p.Name},
 				{"status", p.Summary},
@@ -152,7 +153,7 @@ func poolRun(e *env) *cobra.Command {
 				return exit.Usagef("-token-file does not work for pods: each shape gets its own token\nuse a management token instead")
 			case pool.HasPods():
 				e.hostsAgent.Store(true) // its nodes take time to leave
-				e.ui.Hintf("supplying pool %s with up to %s", name, output.Count(pool.Max, "pod"))
+				e.ui.Hintf("supplying pool %s with up to %s", name, phrase.Count(pool.Max, "pod"))
 				return supplyPods(ctx, e.ui, &kube.Supplier{Client: client, Pool: name, Servers: servers, Binaries: agents})
 			}
 			ssh := &launch.SSH{Connector: launch.Connector{Binaries: agents, Serve: tunnel.ForwardPipe, OnCopy: func(string) {}}}
@@ -177,7 +178,7 @@ func poolRun(e *env) *cobra.Command {
 				if _, err := node.Token(ctx); err != nil {
 					return nil, err
 				}
-				e.ui.Hintf("supplying pool %s with up to %s; its launches are called %s", name, output.Count(p.Max, "node"), p.Group)
+				e.ui.Hintf("supplying pool %s with up to %s; its launches are called %s", name, phrase.Count(p.Max, "node"), p.Group)
 				return launcher, nil
 			}
 			return loop.Run(ctx)
@@ -193,7 +194,7 @@ func poolRun(e *env) *cobra.Command {
 // supplyPods runs the launcher "kubernetes" until it is interrupted.
 func supplyPods(ctx context.Context, ui *output.UI, s *kube.Supplier) error {
 	s.LeaveTimeout = launch.LeaveTimeout
-	s.Say = func(text string) { fmt.Fprintln(ui.Stderr, time.Now().Format(time.DateTime), output.Escape(text)) }
+	s.Say = func(text string) { fmt.Fprintln(ui.Stderr, time.Now().Format(time.DateTime), phrase.Escape(text)) }
 	if err := s.Run(ctx); ctx.Err() == nil {
 		return err
 	}
@@ -257,5 +258,5 @@ func printLaunchEvent(ui *output.UI, x launch.Event) {
 	if x.Message != "" {
 		line += ": " + x.Message
 	}
-	fmt.Fprintln(ui.Stderr, time.Now().Format(time.DateTime), output.Escape(line))
+	fmt.Fprintln(ui.Stderr, time.Now().Format(time.DateTime), phrase.Escape(line))
 }

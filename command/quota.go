@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -99,10 +100,10 @@ func formatQuotaAmounts(a sheaf.QuotaAmounts) map[string]string {
 		cells["cores"] = strconv.FormatFloat(*a.Cores, 'f', -1, 64)
 	}
 	if a.Memory != nil {
-		cells["memory"] = output.Bytes(int64(*a.Memory))
+		cells["memory"] = phrase.Bytes(int64(*a.Memory))
 	}
 	if a.Stored != nil {
-		cells["stored"] = output.Bytes(int64(*a.Stored))
+		cells["stored"] = phrase.Bytes(int64(*a.Stored))
 	}
 	for kind, n := range a.Devices {
 		cells[kind] = strconv.Itoa(n)

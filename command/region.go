@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -41,7 +42,7 @@ func regionList(e *env) *cobra.Command {
 			}
 			for _, r := range regions {
 				if r.Problem != "" {
-					e.ui.Warnf("region %s: %s", r.Name, output.Escape(r.Problem))
+					e.ui.Warnf("region %s: %s", r.Name, phrase.Escape(r.Problem))
 				}
 				e.ui.WarnEscaped(r.NotAccepted)
 			}

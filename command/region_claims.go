@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 func regionAccept(e *env) *cobra.Command {
@@ -71,19 +71,19 @@ func regionRemove(e *env) *cobra.Command {
 func describeLosses(region string, c api.RegionClaims) []string {
 	var lines []string
 	if c.Runs > 0 {
-		runs := output.Count(c.Runs, "unfinished run")
+		runs := phrase.Count(c.Runs, "unfinished run")
 		lines = append(lines, fmt.Sprintf("region %s holds partitions of %s of this region", region, runs))
 	}
 	if c.Assigned > 0 {
 		lines = append(lines, fmt.Sprintf("%s assigned to region %s will run elsewhere, or fail if only that region can read the inputs",
-			output.Count(c.Assigned, "partition"), region))
+			phrase.Count(c.Assigned, "partition"), region))
 	}
 	if c.Outputs > 0 {
-		lines = append(lines, output.Count(c.Outputs, "output")+" of this region's runs will be lost")
+		lines = append(lines, phrase.Count(c.Outputs, "output")+" of this region's runs will be lost")
 	}
 	if c.Shares > 0 {
 		lines = append(lines, fmt.Sprintf("%s of region %s will be deleted here, with %s",
-			output.Count(c.Shares, "run"), region, output.Count(c.ShareOutputs, "output")))
+			phrase.Count(c.Shares, "run"), region, phrase.Count(c.ShareOutputs, "output")))
 	}
 	if lines == nil {
 		lines = append(lines, fmt.Sprintf("region %s has no runs or outputs in common with this region", region))

@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/seal"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -145,7 +146,7 @@ func secretReseal(e *env) *cobra.Command {
 			if ok, err := e.ui.Encode(reply); ok {
 				return err
 			}
-			_, err = fmt.Fprintf(e.ui.Stdout, "%s sealed with the newest key\n", output.Count(reply.Resealed, "secret"))
+			_, err = fmt.Fprintf(e.ui.Stdout, "%s sealed with the newest key\n", phrase.Count(reply.Resealed, "secret"))
 			return err
 		})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -138,7 +139,7 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 	}
 	ui.Printf("%s version %d%s: %s\n", job.Name, job.Version, cronSuffix, output.NextStart(job))
 	if job.Blocked != "" && !job.Paused {
-		ui.Println("blocked:", output.Escape(job.Blocked))
+		ui.Println("blocked:", phrase.Escape(job.Blocked))
 	}
 	if line := describeWatch(job, time.Now()); line != "" {
 		ui.Println(line)
@@ -149,21 +150,21 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 	if job.Run != nil {
 		ui.Printf("latest run: %s %s%s\n", job.Run.ID, output.RunStatus(*job.Run), describeStartCause(job.StartedBy))
 		if job.Run.Params != nil {
-			ui.Println("parameters:", output.Escape(job.Run.Params.String()))
+			ui.Println("parameters:", phrase.Escape(job.Run.Params.String()))
 		}
 	}
 	if len(job.Unread) > 0 {
-		ui.Printf("waiting to be read: %s, first that of run %s\n", output.Count(len(job.Unread), "result"), job.Unread[0])
+		ui.Printf("waiting to be read: %s, first that of run %s\n", phrase.Count(len(job.Unread), "result"), job.Unread[0])
 	}
 	printSlices(ui, job)
 	for _, s := range job.Skipped {
-		ui.Printf("skipped %s: %s\n", s.Due.Local().Format("2006-01-02 15:04"), output.Escape(s.Reason))
+		ui.Printf("skipped %s: %s\n", s.Due.Local().Format("2006-01-02 15:04"), phrase.Escape(s.Reason))
 	}
 	if job.LostUpload != "" {
-		ui.Println("warning: no run can start:", output.Escape(job.LostUpload)+"; submit the job again to send its files")
+		ui.Println("warning: no run can start:", phrase.Escape(job.LostUpload)+"; submit the job again to send its files")
 	}
 	if job.Undelivered != "" {
-		ui.Println("warning:", output.Escape(job.Undelivered))
+		ui.Println("warning:", phrase.Escape(job.Undelivered))
 	}
 	return nil
 }
@@ -192,7 +193,7 @@ func describeWatch(job sheaf.Standing, now time.Time) string {
 	line := fmt.Sprintf("data: checked at %s, ", w.Looked.Local().Format(time.DateTime))
 	switch {
 	case w.Problem != "":
-		line += output.Escape(w.Problem)
+		line += phrase.Escape(w.Problem)
 	case w.Changed != nil && job.Run != nil && !job.Run.Status.Terminal():
 		line += fmt.Sprintf("changed at %s; the next run waits for %s", w.Changed.Local().Format(time.TimeOnly), job.Run.ID)
 	case w.Changed != nil:

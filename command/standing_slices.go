@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -104,6 +105,6 @@ func printSlices(ui *output.UI, job sheaf.Standing) {
 		if s.State.IsOpen() {
 			text = "not done, " + text
 		}
-		ui.Println(output.Escape(s.Params.String() + " " + text))
+		ui.Println(phrase.Escape(s.Params.String() + " " + text))
 	}
 }

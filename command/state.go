@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 func stateList(ui *output.UI) *cobra.Command {
@@ -16,7 +17,7 @@ func stateList(ui *output.UI) *cobra.Command {
 		func(*cobra.Command, []string) error {
 			list := ui.NewList("ID", "SIZE", "USED", "DIRECTORY", "OUTPUT", "COMMAND")
 			for _, s := range statedir.List() {
-				err := list.Add(s, s.ID, s.ID, output.Bytes(s.Bytes), s.Used.Format(time.DateOnly), cmp.Or(s.Dir, "-"), cmp.Or(s.Out, "-"),
+				err := list.Add(s, s.ID, s.ID, phrase.Bytes(s.Bytes), s.Used.Format(time.DateOnly), cmp.Or(s.Dir, "-"), cmp.Or(s.Out, "-"),
 					cmp.Or(s.Command, "-"))
 				if err != nil {
 					return err

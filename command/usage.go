@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -64,7 +65,7 @@ func usageList(e *env, q api.UsageQuery, asCSV bool) list[sheaf.UsageSum] {
 			sums, err := client.Usage(ctx, q)
 			return sums, api.Meta{}, err
 		},
-		id: func(u sheaf.UsageSum) string { return output.Escape(strings.Join(keys(u), " ")) },
+		id: func(u sheaf.UsageSum) string { return phrase.Escape(strings.Join(keys(u), " ")) },
 	}
 	if asCSV {
 		l.header = slices.Concat(q.By, []string{"runs", "attempts", "lost_attempts", "stopped_attempts", "cpu_hours", "core_hours",
@@ -79,9 +80,9 @@ func usageList(e *env, q api.UsageQuery, asCSV bool) list[sheaf.UsageSum] {
 	l.header = append(l.header,
 		"RUNS", "ATTEMPTS", "LOST", "STOPPED", "CPU TIME", "CORE-HOURS", "GIB-HOURS", "DEVICE-HOURS", "PEAK MEMORY", "STORED")
 	l.row = func(u sheaf.UsageSum) []string {
-		return append(keys(u), output.Comma(u.Runs), output.Comma(u.Attempts), output.Comma(u.Lost), output.Comma(u.Stopped),
+		return append(keys(u), phrase.Comma(u.Runs), phrase.Comma(u.Attempts), phrase.Comma(u.Lost), phrase.Comma(u.Stopped),
 			output.Duration(time.Duration(u.CPUMs)*time.Millisecond), output.Hours(u.CoreHours()), output.Hours(u.GiBHours()),
-			output.Hours(u.DeviceHours()), formatPeakMemory(u.PeakMem), output.Bytes(u.StoredBytes))
+			output.Hours(u.DeviceHours()), formatPeakMemory(u.PeakMem), phrase.Bytes(u.StoredBytes))
 	}
 	l.emptyHint = "nothing was used on these days"
 	return l

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -91,12 +92,12 @@ func findExplanation(ui *output.UI, c *cobra.Command, cwd, file string) (found *
 func (x *explanation) rows(cwd string) [][]string {
 	command := "agent run "
 	if x.Out != "" {
-		command += "-o " + output.ShellQuote(x.Out) + " "
+		command += "-o " + phrase.ShellQuote(x.Out) + " "
 	}
 	rows := [][]string{{"command", command + x.Command}}
 	add := func(name string, values ...string) {
 		if more := len(values) - maxExplainedNames; more > 0 {
-			values = append(values[:maxExplainedNames:maxExplainedNames], fmt.Sprintf("and %s more", output.Comma(more)))
+			values = append(values[:maxExplainedNames:maxExplainedNames], fmt.Sprintf("and %s more", phrase.Comma(more)))
 		}
 		if len(values) > 0 {
 			rows = append(rows, []string{name, strings.Join(values, ", ")})

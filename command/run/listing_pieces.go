@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/records"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -49,7 +50,7 @@ func (s *itemSource) cut(ctx context.Context, list *items.List, earlierBytes int
 	}
 	if name := set.TableCutAsLines(); name != "" {
 		s.ui.Warnf("%s looks like a table, but is cut as lines without a header; add -records csv to repeat its first line in each "+
-			"piece, or else -records lines", output.Escape(name))
+			"piece, or else -records lines", phrase.Escape(name))
 	}
 	if list.Len() == 0 {
 		s.ui.Warn("the input is empty, so nothing runs")

@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -33,5 +33,5 @@ func explainLowSpace(req *request.Request, err error) error {
 		return err
 	}
 	return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("%s\nonly %s are free in %q: set %s to a directory on a larger disk",
-		output.WithHint(err), sheaf.Size(free).Rounded(), dir, variable)}
+		phrase.WithHint(err), sheaf.Size(free).Rounded(), dir, variable)}
 }

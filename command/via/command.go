@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
@@ -68,7 +69,7 @@ func newCommand(ui *output.UI, c *cobra.Command, value string) (_ *command, err 
 	return cmd, nil
 }
 
-func (c *command) hostName() string { return output.Escape(c.to.login) }
+func (c *command) hostName() string { return phrase.Escape(c.to.login) }
 
 // jobCommand returns a command line of `agent job` for a run on the host.
 func (c *command) jobCommand(verb string, run host.Run) string {
@@ -76,7 +77,7 @@ func (c *command) jobCommand(verb string, run host.Run) string {
 	if run.Status != nil {
 		id = string(run.Status.ID)
 	}
-	return output.Escape(output.ShellJoin([]string{"agent", "job", verb, "-via", c.to.typed, id}))
+	return phrase.Escape(phrase.ShellJoin([]string{"agent", "job", verb, "-via", c.to.typed, id}))
 }
 
 // newID returns the ID of a command on the host.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/command/via/host"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // follower prints the output of a command on the host, each byte once.
@@ -156,7 +156,7 @@ func (f *follower) write(e host.Event) error {
 	case isClosed:
 		return &exit.Error{Code: exit.Interrupted}
 	case err != nil:
-		return fmt.Errorf("write to stdout: %s", output.WithHint(err))
+		return fmt.Errorf("write to stdout: %s", phrase.WithHint(err))
 	}
 	if e.IsStderr {
 		f.printed.Stderr += int64(len(e.Output))

@@ -10,13 +10,13 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // checkItems names what the command would find here, but will not on the host. state is from before the push.
 func (p *preparation) checkItems(state comparison) error {
-	var withheld, missing, links output.Examples
+	var withheld, missing, links phrase.Examples
 	for _, name := range state.Withheld() {
 		withheld.Add(name)
 	}

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/files/move"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
@@ -33,7 +33,7 @@ func (s *syncer) pull(state comparison, plan []mirror.Action) error {
 	p.meter = s.meter
 	err := p.execute(plan)
 	if p.pruned > 0 {
-		s.ui.Notef("deleted %s here that -prune has removed", output.Count(p.pruned, "file"))
+		s.ui.Notef("deleted %s here that -prune has removed", phrase.Count(p.pruned, "file"))
 	}
 	s.ui.Warn(p.keeper.report()...)
 	for _, a := range p.conflicts {

@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -73,7 +74,7 @@ func filter[T any](list []T, keep func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return !keep(v) })
 }
 
-func names(actions []mirror.Action) (list output.Examples) {
+func names(actions []mirror.Action) (list phrase.Examples) {
 	for _, a := range actions {
 		list.Add(a.Path)
 	}
@@ -84,7 +85,7 @@ func names(actions []mirror.Action) (list output.Examples) {
 func (c *command) detach(s *syncer, run host.Run) error {
 	ok, err := c.ui.Encode(run.Status, string(run.Status.ID))
 	if !ok {
-		c.ui.Println(output.Escape(string(run.Status.ID)))
+		c.ui.Println(phrase.Escape(string(run.Status.ID)))
 		c.ui.Progressf("to follow it, and to fetch its files: %s", c.jobCommand("attach", run))
 	}
 	if err != nil {

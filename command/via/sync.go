@@ -20,6 +20,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 const (
@@ -130,7 +131,7 @@ func (s *syncer) compare(request host.ListRequest) (comparison, error) {
 			"write a path below this directory; quote ~ to mean the home on the host", there.Missing, s.command.hostName())
 	}
 	if there.IsNew {
-		s.ui.Notef("the mirror of this directory is %s:%s", s.command.hostName(), output.Escape(there.Path))
+		s.ui.Notef("the mirror of this directory is %s:%s", s.command.hostName(), phrase.Escape(there.Path))
 	}
 	s.own.HideKeys(func(p string) mirror.Stat {
 		if request.OnlyChanged && there.Manifest[p] == (mirror.Record{}) && there.Listing[p].Kind == mirror.Absent {
@@ -194,7 +195,7 @@ func (s *syncer) pullEnded(out string) error {
 		return err
 	}
 	if dir := strings.TrimSuffix(out, "/"); dir != "" && state.Class(dir, true) != mirror.Travels {
-		s.ui.Notef("-o is ignored, so it stays in %s:%s", s.command.hostName(), output.Escape(path.Join(state.host.Path, dir)))
+		s.ui.Notef("-o is ignored, so it stays in %s:%s", s.command.hostName(), phrase.Escape(path.Join(state.host.Path, dir)))
 	}
 	s.warnOfSecrets(state, out)
 	if err := s.checkAbove(); err != nil {
@@ -213,7 +214,7 @@ func (s *syncer) warnOfSecrets(state comparison, out string) {
 		}
 	}
 	slices.Sort(hidden)
-	var paths output.Examples
+	var paths phrase.Examples
 	for _, p := range hidden {
 		paths.Add(p)
 	}
@@ -253,7 +254,7 @@ func (s *syncer) push(state comparison, plan []mirror.Action) error {
 		obsolete = append(obsolete, mirror.Action{Op: mirror.Discard, Path: p})
 	}
 	if bytes > largeTransferBytes {
-		s.ui.Notef("sending %s to %s, mostly %s\nto leave something out, list it in .sheafignore", output.Bytes(bytes),
+		s.ui.Notef("sending %s to %s, mostly %s\nto leave something out, list it in .sheafignore", phrase.Bytes(bytes),
 			s.command.hostName(), describeLargest(parts))
 	}
 	tree := mirror.NewTree(s.command.dir, nil)
@@ -271,7 +272,7 @@ func (s *syncer) push(state comparison, plan []mirror.Action) error {
 		return nil
 	})
 	if applied.Removed > 0 {
-		s.ui.Notef("deleted %s on %s", output.Count(applied.Removed, "file"), s.command.hostName())
+		s.ui.Notef("deleted %s on %s", phrase.Count(applied.Removed, "file"), s.command.hostName())
 	}
 	if err == nil && len(applied.Failures) > 0 {
 		return exit.Errorf(exit.Failure, "cannot update the mirror on %s: %s", s.command.hostName(), describe(applied.Failures))
@@ -293,14 +294,14 @@ func describeLargest(parts map[string]mirror.Part) string {
 	})
 	var names []string
 	for _, top := range largest[:min(len(largest), maxNames)] {
-		names = append(names, fmt.Sprintf("%q (%s)", top, output.Bytes(sizes[top])))
+		names = append(names, fmt.Sprintf("%q (%s)", top, phrase.Bytes(sizes[top])))
 	}
 	return strings.Join(names, ", ")
 }
 
 // describe names the paths of some failures, with the reason of the first.
 func describe(failures []mirror.PathError) string {
-	var paths output.Examples
+	var paths phrase.Examples
 	for _, f := range failures {
 		paths.Add(f.Path)
 	}
@@ -308,7 +309,7 @@ func describe(failures []mirror.PathError) string {
 	if len(failures) > 1 {
 		separator = "; the first: "
 	}
-	return paths.String() + separator + output.Escape(failures[0].Reason) + "\ncorrect that, or list the paths in .sheafignore"
+	return paths.String() + separator + phrase.Escape(failures[0].Reason) + "\ncorrect that, or list the paths in .sheafignore"
 }
 
 // meter returns a function that shows the progress of a transfer.
@@ -317,7 +318,7 @@ func (s *syncer) meter(verb string, total int64) func(bytes int) {
 	return func(bytes int) {
 		if done += int64(bytes); time.Since(shown) >= meterInterval {
 			shown = time.Now()
-			s.ui.Progressf("%s %s of %s", verb, output.Bytes(done), output.Bytes(total))
+			s.ui.Progressf("%s %s of %s", verb, phrase.Bytes(done), phrase.Bytes(total))
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 const (
@@ -109,7 +110,7 @@ func (f *Flag) addToHints(destination string) {
 	rewrite := f.ui.Rewriter
 	f.ui.Rewriter = func(message string) string {
 		return hintedCommand.ReplaceAllStringFunc(rewrite(message), func(command string) string {
-			return command + " -" + flagName + " " + output.ShellQuote(destination)
+			return command + " -" + flagName + " " + phrase.ShellQuote(destination)
 		})
 	}
 }
@@ -126,7 +127,7 @@ func (f *Flag) checkSystem(c *cobra.Command, system string) error {
 	}
 	words := line.words()
 	words = slices.Insert(words, slices.Index(words, c.Name())+1, "-"+flagName, name)
-	hint := "run it on a machine with Linux that you can log in to:\n  agent " + output.Escape(output.Retype(words))
+	hint := "run it on a machine with Linux that you can log in to:\n  agent " + phrase.Escape(output.Retype(words))
 	if system == "windows" {
 		hint += "\nor use the program for Linux in WSL 2"
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/admin/launch"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -39,10 +39,10 @@ func (b *bench) pool(ctx context.Context) (err error) {
 	loop := launch.Loop{Client: a.api, Pool: pool.Name, OnEvent: func(launch.Event) {},
 		NewLauncher: func(p sheaf.PoolStatus) (launch.Launcher, error) {
 			node := launch.NodeFor(p, launch.Tokens(a.api, api.JoinTokenRequest{Pool: p.Name, TTL: sheaf.Duration(time.Hour)}))
-			return &launch.Command{Node: node, ListScript: "cat " + output.ShellQuote(list) + " || true", StartScript: fmt.Sprintf(`
+			return &launch.Command{Node: node, ListScript: "cat " + phrase.ShellQuote(list) + " || true", StartScript: fmt.Sprintf(`
 				token=$(cat); echo $SHEAF_LAUNCH running > %[1]s; printf %%s "$SHEAF_JOIN_CONFIG" > %[1]s.hcl
 				(echo "$token" | %[2]s pool join -token-file - -config %[1]s.hcl $SHEAF_JOIN_ARGS || true; rm %[1]s) &`,
-				output.ShellQuote(list), output.ShellQuote(b.binary))}, nil
+				phrase.ShellQuote(list), phrase.ShellQuote(b.binary))}, nil
 		}}
 	var times []float64
 	for range max(1, b.scaled(starts)) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 const (
@@ -70,7 +70,7 @@ func (a attendant) watch(conn *Connection, loan *terminalLoan, stop <-chan struc
 			text, _ := io.ReadAll(io.NewSectionReader(conn.stderr, shown, size-shown)) // a part will do
 			shown = size
 			for line := range strings.Lines(string(text)) {
-				a.show(output.Escape(strings.TrimRight(line, "\r\n")))
+				a.show(phrase.Escape(strings.TrimRight(line, "\r\n")))
 			}
 		}
 		if wantsTerminal {

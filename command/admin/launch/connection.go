@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -211,7 +211,7 @@ func (c *Connection) during(ctx context.Context, step func() error) error {
 
 // call runs a command in the shell, and returns its reply.
 func (c *Connection) call(words []string) (string, error) {
-	return c.request(strings.NewReader(output.ShellJoin(words) + "\n"))
+	return c.request(strings.NewReader(phrase.ShellJoin(words) + "\n"))
 }
 
 // request writes to the shell, and returns its reply. It reads nothing beyond that.
@@ -256,7 +256,7 @@ func (c *Connection) close(timeout time.Duration) error {
 	if state.Success() {
 		return nil
 	}
-	message := output.Escape(strings.ReplaceAll(fileTail(c.stderr, ""), "\r", ""))
+	message := phrase.Escape(strings.ReplaceAll(fileTail(c.stderr, ""), "\r", ""))
 	if message == "" {
 		message = "the connection has ended with " + state.String()
 		if c.lastBanner != "" { // nologin explains itself on stdout

@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/command/files/userfile"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // Slurm is the launcher that submits one batch job for each node. All jobs are named after the group, and a launch after its job's ID.
@@ -65,13 +65,13 @@ func (s *Slurm) script(launch string) string {
 		filepath.Join(s.Dir, "client.hcl")}, s.Args)
 	var probe strings.Builder
 	for _, path := range slices.Concat([]string{s.Binary, s.Dir}, s.Shared) {
-		fmt.Fprintf(&probe, "visible %s\n", output.ShellQuote(path))
+		fmt.Fprintf(&probe, "visible %s\n", phrase.ShellQuote(path))
 	}
 	return `#!/bin/bash
 visible() { [ -e "$1" ] || { echo "node $SLURMD_NODENAME does not see $1: use a file system that the compute nodes share" >&2; exit 1; }; }
 ` + probe.String() + `end_time() { unset "${!SQUEUE_@}"; SLURM_TIME_FORMAT=%s squeue -h -j "$SLURM_JOB_ID" -o %e; }
 export SLURM_JOB_END_TIME="${SLURM_JOB_END_TIME:-$(end_time)}"
-exec ` + output.ShellJoin(words) + " -launch " + launch + "\n"
+exec ` + phrase.ShellJoin(words) + " -launch " + launch + "\n"
 }
 
 // slurmVersion matches the year and the month in the output of squeue --version.

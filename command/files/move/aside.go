@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -40,7 +40,7 @@ type Aside struct {
 	path   string   // "" until it exists
 	others []string // the directories of earlier runs
 	listed bool     // others is set
-	files  output.Examples
+	files  phrase.Examples
 }
 
 // NewAside returns a directory within parent.

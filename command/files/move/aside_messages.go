@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -34,7 +34,7 @@ func (d *Aside) Report() []string {
 
 // Reminders returns the warnings about what any run has set aside within a parent: only copies, and other files if they are large.
 func Reminders(parent string) (warnings []string) {
-	var others output.Examples
+	var others phrase.Examples
 	var otherBytes int64
 	for _, dir := range ListAside(parent, workdir.ReplacedPrefix) {
 		if hasReason := strings.Contains(strings.TrimPrefix(filepath.Base(dir), workdir.ReplacedPrefix), "-"); hasReason {
@@ -47,7 +47,7 @@ func Reminders(parent string) (warnings []string) {
 		}
 	}
 	if otherBytes > maxQuietBytes {
-		warnings = others.AppendTo(warnings, "files that were set aside take "+output.Bytes(otherBytes)+": %s\nremove what you do not need")
+		warnings = others.AppendTo(warnings, "files that were set aside take "+phrase.Bytes(otherBytes)+": %s\nremove what you do not need")
 	}
 	return warnings
 }
@@ -55,7 +55,7 @@ func Reminders(parent string) (warnings []string) {
 // DescribeAside returns the quoted path of a directory with its size, and whether it still has files of the user.
 func DescribeAside(dir string) (label string, hasFiles bool) {
 	bytes, hasFiles := measure(dir)
-	return fmt.Sprintf("%q (%s)", dir, output.Bytes(bytes)), hasFiles
+	return fmt.Sprintf("%q (%s)", dir, phrase.Bytes(bytes)), hasFiles
 }
 
 func measure(dir string) (bytes int64, hasFiles bool) {

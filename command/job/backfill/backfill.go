@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -78,7 +79,7 @@ func isForgotten(s sheaf.BackfillSlice) bool { return s.Forgotten }
 
 func isDone(s sheaf.BackfillSlice) bool { return len(s.Starts) == 0 && !s.Active && s.Obstacle == "" }
 
-func describe(values sheaf.Params) string { return output.Escape(cmp.Or(values.String(), "the job")) }
+func describe(values sheaf.Params) string { return phrase.Escape(cmp.Or(values.String(), "the job")) }
 
 func values(list []sheaf.BackfillSlice) (all []sheaf.Params) {
 	for _, s := range list {
@@ -200,7 +201,7 @@ func (b *Backfill) print(plan sheaf.BackfillPlan) error {
 			b.UI.Printf("%s: start %s (%s)\n", names[i], start.Job, start.Reason)
 		}
 		if s.Obstacle != "" || len(s.Starts) == 0 {
-			b.UI.Printf("%s not done: %s\n", names[i], output.Escape(cmp.Or(s.Obstacle, "it waits for other runs")))
+			b.UI.Printf("%s not done: %s\n", names[i], phrase.Escape(cmp.Or(s.Obstacle, "it waits for other runs")))
 		}
 		for _, kept := range s.Kept {
 			b.UI.Hintf("%s reads the earlier result of %s; after a repair of its data, repeat that first: %s", names[i], kept.Job,
@@ -213,7 +214,7 @@ func (b *Backfill) print(plan sheaf.BackfillPlan) error {
 func (b *Backfill) startCommand(start sheaf.BackfillStart) string {
 	command := "agent standing start " + b.NamespaceFlag + start.Job
 	for _, name := range slices.Sorted(maps.Keys(start.Params)) {
-		command += " -param " + output.ShellQuote(name+"="+start.Params[name])
+		command += " -param " + phrase.ShellQuote(name+"="+start.Params[name])
 	}
 	return command
 }

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/checkout"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -47,14 +47,14 @@ func (s *script) linef(format string, args ...any) { _, _ = fmt.Fprintf(s, forma
 // word quotes a value, and replaces its markers by variables.
 func word(value string) string {
 	parts := strings.Split(value, checkout.Root)
-	quoted := output.ShellQuote(parts[0])
+	quoted := phrase.ShellQuote(parts[0])
 	for _, part := range parts[1:] {
 		if rest, ok := strings.CutPrefix(checkout.Root+part, outMarker); ok {
-			quoted += `"$dir"/` + outDir + output.ShellQuote(rest)
+			quoted += `"$dir"/` + outDir + phrase.ShellQuote(rest)
 		} else if rest, ok := strings.CutPrefix(checkout.Root+part, checkout.Cwd); ok {
-			quoted += `"$work"` + output.ShellQuote(rest)
+			quoted += `"$work"` + phrase.ShellQuote(rest)
 		} else {
-			quoted += `"$root"` + output.ShellQuote(part)
+			quoted += `"$root"` + phrase.ShellQuote(part)
 		}
 	}
 	if quoted == "" {
@@ -100,12 +100,12 @@ func (s *script) command(options, task []string) {
 }
 
 // inTree returns the word for the checkout's copy of a path in the task's tree.
-func inTree(p string) string { return `"$dir"/` + output.ShellQuote(checkout.RootDir+p) }
+func inTree(p string) string { return `"$dir"/` + phrase.ShellQuote(checkout.RootDir+p) }
 
 func (s *script) exec() {
 	s.linef(`root=$dir/%s work=$dir/%s`, checkout.RootDir, checkout.WorkDir)
 	if s.Setup != "" {
-		s.linef(buildEnvironment, output.ShellQuote(s.Setup))
+		s.linef(buildEnvironment, phrase.ShellQuote(s.Setup))
 	}
 	options := []string{`env -i PATH=` + localexec.DefaultPath + ` HOME="${HOME:-$dir}" TMPDIR="${TMPDIR:-/tmp}"`}
 	if s.InheritsEnv {
@@ -178,7 +178,7 @@ func (s *script) mountNamespace() {
 	s.linef("%s", enterNamespace)
 	parents := map[string]bool{"": true}
 	for _, m := range s.sortedMounts() {
-		target, mode := `"$view"`+output.ShellQuote(m.Path), "ro"
+		target, mode := `"$view"`+phrase.ShellQuote(m.Path), "ro"
 		if m.Writable {
 			mode = "rw"
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -103,7 +104,7 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 	src.Progress = func(p result.Summary) {
 		if time.Since(lastProgress) > progressInterval {
 			lastProgress = time.Now()
-			d.UI.Hintf("%s, %s", output.Count(p.Files, "file"), output.Bytes(p.Bytes))
+			d.UI.Hintf("%s, %s", phrase.Count(p.Files, "file"), phrase.Bytes(p.Bytes))
 		}
 	}
 	var sum result.Summary
@@ -128,14 +129,14 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 func (d *Downloader) reportWritten(dir string, sum result.Summary, o Options, lostLogs sheaf.Ranges) {
 	if sum.Renamed > 0 && !o.Flat {
 		d.UI.Hintf("%s renamed, because this system cannot store all names: manifest.json has the original ones",
-			output.Count(sum.Renamed, "file"))
+			phrase.Count(sum.Renamed, "file"))
 	}
 	if len(lostLogs) > 0 {
 		d.UI.Warnf("the logs of %s are missing (%s): the nodes that kept them are unavailable",
-			output.Count(lostLogs.Len(), "failed partition"), ellipsis.Shorten(lostLogs.String(), 60))
+			phrase.Count(lostLogs.Len(), "failed partition"), ellipsis.Shorten(lostLogs.String(), 60))
 	}
 	if sum.Unlinked > 0 {
-		d.UI.Warn(output.Count(sum.Unlinked, "link") +
+		d.UI.Warn(phrase.Count(sum.Unlinked, "link") +
 			" missing: this system or your permissions do not allow symbolic links; manifest.json lists them")
 	}
 	report := d.UI.Hintf
@@ -146,7 +147,7 @@ func (d *Downloader) reportWritten(dir string, sum result.Summary, o Options, lo
 	if o.BareOutputs == nil {
 		logs = ", plus the logs"
 	}
-	report("%s: %s of output, %s%s", dir, output.Count(sum.Files, "file"), output.Bytes(sum.Bytes), logs)
+	report("%s: %s of output, %s%s", dir, phrase.Count(sum.Files, "file"), phrase.Bytes(sum.Bytes), logs)
 }
 
 // withRetryHint adds the remedy to an error about a lost output of a merged result. Agents of 0.1.0 and 0.2.0 do not send one.
@@ -267,17 +268,17 @@ func (d *Downloader) reportExisting(dir string, sum result.Summary) {
 	if sum.Moved > 0 {
 		name := fmt.Sprintf("%q", sum.FirstMoved)
 		if sum.Moved > 1 {
-			name += " and " + output.Count(sum.Moved-1, "other file")
+			name += " and " + phrase.Count(sum.Moved-1, "other file")
 		}
 		d.UI.Warnf("moved %s to %s: Sheaf does not replace files that were edited, or that it did not write",
 			name, filepath.Join(dir, sum.MovedTo))
 	}
 	if sum.Orphans > 0 {
 		d.UI.Warnf("an interrupted upload may have left %s in %s, such as %q\nif nobody else has written them, delete them",
-			output.Count(sum.Orphans, "object"), dir, sum.FirstOrphan)
+			phrase.Count(sum.Orphans, "object"), dir, sum.FirstOrphan)
 	}
 	if sum.Replaced != "" {
-		d.UI.Hintf("%s: replaced the incomplete result of %s", dir, output.Escape(string(sum.Replaced)))
+		d.UI.Hintf("%s: replaced the incomplete result of %s", dir, phrase.Escape(string(sum.Replaced)))
 	}
 	if sum.Previous != "" {
 		expiry := "the next complete one"

@@ -6,8 +6,8 @@ import (
 	"io"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/output/result"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,7 +46,7 @@ func (d *Downloader) Failed(ctx context.Context, run, dir string, partitions she
 		d.UI.Hintf("%s", emptyHint)
 	default:
 		d.UI.Hintf("%s: %s of failed attempts, %s, in folders by partition and attempt",
-			dir, output.Count(sum.Files, "file"), output.Bytes(sum.Bytes))
+			dir, phrase.Count(sum.Files, "file"), phrase.Bytes(sum.Bytes))
 	}
 	return err
 }
@@ -95,6 +95,6 @@ func (d *Downloader) WriteFailed(ctx context.Context, run, dir string, partition
 // warnUnreachable warns about nodes whose outputs are missing from a list.
 func (d *Downloader) warnUnreachable(nodes int) {
 	if nodes > 0 {
-		d.UI.Warn(output.Count(nodes, "node") + " did not respond: outputs of attempts that failed there are missing")
+		d.UI.Warn(phrase.Count(nodes, "node") + " did not respond: outputs of attempts that failed there are missing")
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -38,17 +39,17 @@ func (d *Downloader) Provenance(ctx context.Context, run, path string, maxParts 
 	if err != nil {
 		return err
 	}
-	d.UI.Printf("%s\n", output.Escape(strings.Trim(f.Output+"/"+f.Path, "/")))
+	d.UI.Printf("%s\n", phrase.Escape(strings.Trim(f.Output+"/"+f.Path, "/")))
 	for _, field := range fields {
 		if field.value != "" {
-			d.UI.Printf("  %-11s %s\n", field.name, output.Escape(field.value))
+			d.UI.Printf("  %-11s %s\n", field.name, phrase.Escape(field.value))
 		}
 	}
 	for _, p := range report.MadeOf {
 		printPart(d.UI.Stdout, f, p)
 	}
 	if n := f.Parts - len(report.MadeOf); n > 0 {
-		d.UI.Hintf("and %s more: set -n to show more of them", output.Comma(n))
+		d.UI.Hintf("and %s more: set -n to show more of them", phrase.Comma(n))
 	}
 	return nil
 }
@@ -68,9 +69,9 @@ func provenanceFields(f api.ProvenanceFile) ([]field, error) {
 	}
 	var size, digest, link, merge string
 	if !isLog(f) {
-		size, digest, link = output.Bytes(f.Size), f.SHA256, f.Link
+		size, digest, link = phrase.Bytes(f.Size), f.SHA256, f.Link
 		if f.Files > 0 {
-			size += " in " + output.Count(f.Files, "file")
+			size += " in " + phrase.Count(f.Files, "file")
 		}
 		merge = fmt.Sprintf("%s, merge = %q", f.Output, f.Merge)
 	}
@@ -97,9 +98,9 @@ func provenanceFields(f api.ProvenanceFile) ([]field, error) {
 }
 
 func printPart(w io.Writer, f api.ProvenanceFile, p api.ProvenancePart) {
-	extent := fmt.Sprintf("%s at byte %d", output.Bytes(p.Size), p.Offset)
+	extent := fmt.Sprintf("%s at byte %d", phrase.Bytes(p.Size), p.Offset)
 	if f.Files > 0 {
-		extent = output.Bytes(p.Size) + " in " + output.Count(p.Files, "file")
+		extent = phrase.Bytes(p.Size) + " in " + phrase.Count(p.Files, "file")
 	}
 	if isLog(f) {
 		extent = "its output"
@@ -110,18 +111,18 @@ func printPart(w io.Writer, f api.ProvenanceFile, p api.ProvenancePart) {
 		fmt.Fprintf(w, "  reused from partition %d of run %s\n", m.Partition, m.Run)
 	}
 	if p.Path != "" {
-		fmt.Fprintf(w, "  as %s\n", output.Escape(p.Path))
+		fmt.Fprintf(w, "  as %s\n", phrase.Escape(p.Path))
 	}
 	if p.SHA256 != "" && f.SHA256 == "" {
 		fmt.Fprintf(w, "  sha256 %s\n", p.SHA256)
 	}
 	if p.Key != "" {
-		fmt.Fprintf(w, "  of group %s\n", output.Escape(p.Key))
+		fmt.Fprintf(w, "  of group %s\n", phrase.Escape(p.Key))
 	}
 	for _, a := range p.Atoms {
-		fmt.Fprintf(w, "  read %s  %s  %s\n", output.Escape(a.Path), output.Bytes(a.Size), output.Escape(sheaf.IdentityText(a.Identity)))
+		fmt.Fprintf(w, "  read %s  %s  %s\n", phrase.Escape(a.Path), phrase.Bytes(a.Size), phrase.Escape(sheaf.IdentityText(a.Identity)))
 	}
 	if n := p.AtomsAll - len(p.Atoms); n > 0 {
-		fmt.Fprintf(w, "  and %s more\n", output.Comma(n))
+		fmt.Fprintf(w, "  and %s more\n", phrase.Comma(n))
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -158,7 +159,7 @@ func (b *Builder) warnOverridden(flag string, values []string, key func(string) 
 	for _, v := range values {
 		k := key(v)
 		if earlier, ok := seen[k]; ok && earlier != v {
-			b.UI.Warnf("-%s sets %s more than once, and only the last value counts", flag, output.Escape(k))
+			b.UI.Warnf("-%s sets %s more than once, and only the last value counts", flag, phrase.Escape(k))
 		}
 		seen[k] = v
 	}

@@ -15,8 +15,8 @@ import (
 
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -50,7 +50,7 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 			return exit.Usagef("-file is empty: name a file or folder, or . for this one")
 		}
 		if err := attachPath(&attached, dir, userfile.ExpandHome(p), b.ResultDir); err != nil {
-			return exit.Usagef("-file %s: %s", p, output.WithHint(err))
+			return exit.Usagef("-file %s: %s", p, phrase.WithHint(err))
 		}
 	}
 	b.putFiles(&j.Task, attached.Files)
@@ -159,7 +159,7 @@ func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
 			}
 			files, err := readFiles(filepath.Join(dir, filepath.FromSlash(f.Path)), f.Path)
 			if err != nil {
-				return exit.Usagef("file %q of the job: %s", f.Path, output.WithHint(err))
+				return exit.Usagef("file %q of the job: %s", f.Path, phrase.WithHint(err))
 			}
 			if len(files) != 1 || files[0].Path != f.Path {
 				return exit.Usagef("file %q of the job is a folder: name its files, or add -file %s", f.Path, f.Path)
@@ -199,7 +199,7 @@ func findUnsentFiles(j *sheaf.Job, t *sheaf.Task, dir string) (found []string) {
 				found = append(found, name)
 			}
 		}
-		if len(found) >= output.MaxExamples {
+		if len(found) >= phrase.MaxExamples {
 			break
 		}
 	}
@@ -215,7 +215,7 @@ func (b *Builder) noteUnsentFiles(j *sheaf.Job, cwd string) {
 	var remedies []string
 	for _, t := range jobTasks(j) {
 		for _, name := range findUnsentFiles(j, t, dir) {
-			remedy := "-file " + output.ShellQuote(name)
+			remedy := "-file " + phrase.ShellQuote(name)
 			if dir != cwd { // -file would give it another path
 				remedy = fmt.Sprintf("file %q {} in task %q", name, t.Name)
 			}

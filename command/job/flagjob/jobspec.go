@@ -14,10 +14,10 @@ import (
 
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -96,7 +96,7 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	}
 	if ext := filepath.Ext(path); err != nil && (ext == ".yaml" || ext == ".yml") {
 		return nil, exit.Usagef("%s is YAML, but a jobspec is HCL or JSON\nto convert a job of Bacalhau: agent job convert %s > job.hcl",
-			output.Escape(path), output.ShellQuote(path))
+			phrase.Escape(path), phrase.ShellQuote(path))
 	}
 	if err != nil {
 		return nil, FormatDiagnostics(err)
@@ -111,7 +111,7 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	for _, job := range jobs {
 		err := b.readJobFiles(ctx, job, src, opts)
 		if err != nil && len(jobs) > 1 {
-			err = exit.Errorf(exit.Code(err), "job %q: %s", job.Name, output.WithHint(err))
+			err = exit.Errorf(exit.Code(err), "job %q: %s", job.Name, phrase.WithHint(err))
 		}
 		if err != nil {
 			return nil, err

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -94,13 +94,13 @@ func (m *Missed) Warning() string {
 	if len(paths) == 0 {
 		return ""
 	}
-	var names output.Examples
+	var names phrase.Examples
 	for _, name := range paths {
 		names.Add(name)
 	}
 	remedy := fmt.Sprintf("add file %q {} to its task", paths[0])
 	if m.job.Task.IsShell() {
-		remedy = "add the comment # " + output.Escape(output.ShellQuote(paths[0])) + " to its shell"
+		remedy = "add the comment # " + phrase.Escape(phrase.ShellQuote(paths[0])) + " to its shell"
 	}
 	return fmt.Sprintf("job %q looked for files that are next to the jobspec, but were not sent: %s\n"+
 		"%s, or make large ones an input; list those that it does not need in .sheafignore", m.job.Name, names, remedy)

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -78,7 +78,7 @@ func (f *Params) Apply(job *sheaf.Job) (*sheaf.Job, error) {
 		err = filled.MissingParameters()
 	}
 	if err != nil {
-		return nil, exit.Usagef("%s", output.WithHint(err))
+		return nil, exit.Usagef("%s", phrase.WithHint(err))
 	}
 	return filled, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 var (
@@ -35,13 +36,13 @@ func (p *placeholders) warnings(args []string) (list []string) {
 		if m := repetition.FindStringSubmatch(arg); m != nil {
 			if column, ok := p.column(m[1]); ok {
 				list = append(list, fmt.Sprintf("{%s} becomes the value of column %s\n"+
-					"for a count in a regular expression, write {%[1]s,%[1]s}", m[1], output.Escape(column)))
+					"for a count in a regular expression, write {%[1]s,%[1]s}", m[1], phrase.Escape(column)))
 			}
 		}
 	}
 	for _, name := range unknown {
 		list = append(list, fmt.Sprintf("{%s} stays as it is: the columns are {%s}", name,
-			ellipsis.Shorten(output.Escape(strings.Join(p.columns, "}, {")), output.MaxRowBytes)))
+			ellipsis.Shorten(phrase.Escape(strings.Join(p.columns, "}, {")), output.MaxRowBytes)))
 	}
 	return list
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -25,7 +25,7 @@ func (b *Builder) Print(job *sheaf.Job) error {
 		return err
 	}
 	if job, err = job.SetParameters(values); err != nil { // they become the defaults
-		return exit.Usagef("-param: %s", output.WithHint(err))
+		return exit.Usagef("-param: %s", phrase.WithHint(err))
 	}
 	if job.Split != nil && job.Split.Rows != nil {
 		if err := prepareRows(job, b.rows, jobspecDir); err != nil {

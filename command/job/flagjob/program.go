@@ -14,8 +14,8 @@ import (
 
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -57,7 +57,7 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 		if !isExecutable(hostPath, info) { // the nodes may have a program of this name
 			b.fileHints = append(b.fileHints,
 				fmt.Sprintf("the file %s here did not travel with the job, because it is not executable; run: chmod +x %s",
-					name, output.ShellQuote(name)))
+					name, phrase.ShellQuote(name)))
 			return nil
 		}
 	}
@@ -65,7 +65,7 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 		return nil
 	}
 	if !isExecutable(hostPath, info) {
-		return exit.Usagef("command %q is not executable\nrun: chmod +x %s", name, output.ShellQuote(name))
+		return exit.Usagef("command %q is not executable\nrun: chmod +x %s", name, phrase.ShellQuote(name))
 	}
 	if inVirtualEnv(hostPath) {
 		t.Config["command"] = sheaf.EscapeTemplate(filepath.ToSlash(hostPath))
@@ -85,11 +85,11 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 	}
 	files, err := readFiles(hostPath, taskPath)
 	if err != nil {
-		return exit.Usagef("command %q: %s", name, output.WithHint(err))
+		return exit.Usagef("command %q: %s", name, phrase.WithHint(err))
 	}
 	if first, _, _ := strings.Cut(string(files[0].Data), "\n"); strings.HasPrefix(first, "#!") && strings.HasSuffix(first, "\r") {
 		return exit.Usagef("command %q has Windows line endings, with which its interpreter is not found\nrun: sed -i 's/\\r$//' %s",
-			name, output.ShellQuote(name))
+			name, phrase.ShellQuote(name))
 	}
 	if err := addTaskFile(t, b.dated(t, files[0])); err != nil {
 		return exit.Usagef("command %q: %v", name, err)

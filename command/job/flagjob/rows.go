@@ -9,10 +9,10 @@ import (
 
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -119,7 +119,7 @@ func (b *Builder) readTable(ctx context.Context, name, path string, o rows.Optio
 	if name != "-" {
 		f, err := openTable(ctx, path)
 		if err != nil {
-			return nil, exit.Usagef("read the rows: %s", output.WithHint(err))
+			return nil, exit.Usagef("read the rows: %s", phrase.WithHint(err))
 		}
 		defer f.Close()
 		in = f

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
@@ -132,7 +132,7 @@ func (s *scriptSearch) tryFile(name string) error {
 	default:
 		files, err := readFiles(hostPath, name)
 		if err != nil {
-			return exit.Usagef("file %q of the job: %s", name, output.WithHint(err))
+			return exit.Usagef("file %q of the job: %s", name, phrase.WithHint(err))
 		}
 		s.task.Files = append(s.task.Files, files[0])
 	}

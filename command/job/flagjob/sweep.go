@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -47,7 +47,7 @@ func parseSweepValues(name, arg string) (values, warnings []string, err error) {
 			value = m[1] + ".." + m[2]
 		case strings.HasPrefix(value, `"`):
 			warnings = append(warnings, fmt.Sprintf("-sweep %s: the quotes in %s stay, "+
-				"because they do not enclose the whole value", name, output.Escape(value)))
+				"because they do not enclose the whole value", name, phrase.Escape(value)))
 		case strings.TrimSpace(value) != value:
 			warnings = append(warnings, fmt.Sprintf("-sweep %s: the value %q keeps its spaces\n"+
 				"remove them, or put the value in double quotes", name, value))
@@ -70,7 +70,7 @@ func sweepWarnings(s *sheaf.Split) (warnings []string) {
 					break // it is reported as an error
 				}
 				warnings = append(warnings, fmt.Sprintf("%q of sweep parameter %s is one value, not a range\n"+
-					"write a range of whole numbers as in 1..20, or list the values", v, output.Escape(p.Name)))
+					"write a range of whole numbers as in 1..20, or list the values", v, phrase.Escape(p.Name)))
 				break
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/engine"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,7 +31,7 @@ func ChooseEngine(ctx context.Context, ui *output.UI, driver string, images []st
 	e, reason, err := chooseEngine(ctx, driver, refs, engine.Options{
 		NoPull:   noPull,
 		CacheDir: localexec.CacheDir("engines"),
-		Progress: func(line string) { ui.Progressf("%s", output.Escape(line)) },
+		Progress: func(line string) { ui.Progressf("%s", phrase.Escape(line)) },
 		Warn:     func(message string) { ui.WarnEscaped(message) },
 	})
 	switch {
@@ -42,7 +43,7 @@ func ChooseEngine(ctx context.Context, ui *output.UI, driver string, images []st
 		return nil, err
 	case e != nil:
 		reason, _, _ = strings.Cut(reason, "\n")
-		ui.Hintf("%s runs the containers: %s", e.Program, output.Escape(reason))
+		ui.Hintf("%s runs the containers: %s", e.Program, phrase.Escape(reason))
 	}
 	return e, nil
 }

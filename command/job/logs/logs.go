@@ -22,6 +22,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -313,6 +314,6 @@ func (r *Printer) printLine(p sheaf.Partition, line string) error {
 		_, err := r.UI.EncodeLine(record)
 		return err
 	}
-	_, err := fmt.Fprintf(r.UI.Stdout, "%d@%s| %s\n", p.Index, output.NodeID(p.Node), output.Escape(line))
+	_, err := fmt.Fprintf(r.UI.Stdout, "%d@%s| %s\n", p.Index, output.NodeID(p.Node), phrase.Escape(line))
 	return err
 }

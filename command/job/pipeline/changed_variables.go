@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -68,7 +69,7 @@ func (w *variableWatch) report(runs []sheaf.RunSummary) {
 	if len(changed) > 0 {
 		slices.Sort(changed)
 		w.ui.Notef("variables have changed since the reused partitions ran: %s; if that changes their results, add -rerun",
-			output.Escape(strings.Join(slices.Compact(changed), ", ")))
+			phrase.Escape(strings.Join(slices.Compact(changed), ", ")))
 	}
 	w.record(renewed)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -26,7 +27,7 @@ func AddEnv(ui *output.UI, job *sheaf.Job, env map[string]string) {
 		for _, name := range slices.Sorted(maps.Keys(merged)) {
 			own, set := task.Env[name]
 			if set && own != sheaf.EscapeTemplate(merged[name]) {
-				ignored.TaskVariable.With(task.Name, job.Name).WarnOf(ui, "-env "+output.Escape(name))
+				ignored.TaskVariable.With(task.Name, job.Name).WarnOf(ui, "-env "+phrase.Escape(name))
 			}
 		}
 		AddTaskEnv(task, merged)
@@ -81,7 +82,7 @@ func withSetupEnv(task *sheaf.Task, env map[string]string) *sheaf.Setup {
 		}
 		mention := regexp.MustCompile(`\b` + name + `\b`)
 		if envvar.IsForInstallers(name) || slices.ContainsFunc(texts, mention.MatchString) {
-			s.Command = "export " + output.ShellQuote(name+"="+env[name]) + "; " + s.Command
+			s.Command = "export " + phrase.ShellQuote(name+"="+env[name]) + "; " + s.Command
 		}
 	}
 	return &s

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/plan"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -40,7 +40,7 @@ func (p *Pipeline) Plan(ctx context.Context) error {
 	for _, job := range p.Jobs {
 		r, err := p.planJob(ctx, job, plans)
 		if err != nil {
-			return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, output.WithHint(err))}
+			return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, phrase.WithHint(err))}
 		}
 		plans = append(plans, r)
 		names = append(names, job.Name)
@@ -143,9 +143,9 @@ func (r *jobPlan) describe(job *sheaf.Job) string {
 	case r.WaitsFor != nil:
 		return "all partitions, after " + strings.Join(r.WaitsFor, " and ") + reduce
 	case r.Run == 0 && job.Reduce == nil:
-		return "nothing: " + output.Count(r.Partitions, "partition") + " reused"
+		return "nothing: " + phrase.Count(r.Partitions, "partition") + " reused"
 	}
-	s := output.Comma(r.Run) + " of " + output.Count(r.Partitions, "partition") + reduce
+	s := phrase.Comma(r.Run) + " of " + phrase.Count(r.Partitions, "partition") + reduce
 	if r.Reason != "" && job.Reuse {
 		s += ": " + r.Reason
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/bucket"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -68,7 +69,7 @@ func (p *Pipeline) submit(ctx context.Context, hold bool, send func(api.SubmitRe
 		}
 		if err != nil {
 			p.withdraw(ctx, sent)
-			return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, output.WithHint(err))}
+			return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, phrase.WithHint(err))}
 		}
 	}
 	if hold {

@@ -8,6 +8,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -48,6 +49,6 @@ func (r *traceReport) print(ui *output.UI) {
 	}
 	if r.gap != "" {
 		ui.Warnf("tasks of job %q ran without a trace: %s\nmake the files that they read inputs, and set trace = false in the task",
-			r.job.Name, output.Escape(r.gap))
+			r.job.Name, phrase.Escape(r.gap))
 	}
 }

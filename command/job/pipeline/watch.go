@@ -6,15 +6,15 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Watch shows the progress of all runs until they have ended. In the command's status they are one run, with the ID of the last.
 func (p *Pipeline) Watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 	isRerunFlag := func(arg string) bool { return strings.TrimLeft(arg, "-") == "rerun" }
-	continuation := "agent " + output.ShellJoin(slices.DeleteFunc(slices.Clone(p.UI.Args), isRerunFlag))
+	continuation := "agent " + phrase.ShellJoin(slices.DeleteFunc(slices.Clone(p.UI.Args), isRerunFlag))
 	p.Status.Submitted(p.Runs[len(p.Runs)-1].ID, sheaf.PartitionCounts{}, continuation)
 	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs, p.Local, p.updateStatus)
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -40,7 +40,7 @@ func (p *Planner) Diff(ctx context.Context, job *sheaf.Job) error {
 		return err
 	}
 	p.UI.Printf("job %q would run %s of %s, and reuse the outputs of %d\n",
-		job.Name, output.Comma(r.Run), output.Count(r.Partitions, "partition"), r.Reused)
+		job.Name, phrase.Comma(r.Run), phrase.Count(r.Partitions, "partition"), r.Reused)
 	for _, line := range r.Diff {
 		partitions := sheaf.Ranges{{First: line.First, Last: line.Last}}.String()
 		if line.From != "" {
@@ -48,7 +48,7 @@ func (p *Planner) Diff(ctx context.Context, job *sheaf.Job) error {
 			p.UI.Printf("  %s  reused from run %s, partitions %s\n", partitions, line.From, producers)
 			continue
 		}
-		p.UI.Printf("  %s  runs: %s\n", partitions, output.Escape(strings.Join(line.Reasons, "; ")))
+		p.UI.Printf("  %s  runs: %s\n", partitions, phrase.Escape(strings.Join(line.Reasons, "; ")))
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -63,7 +63,7 @@ func (g *Graph) WriteTree(w io.Writer) error {
 			if r.triggers {
 				arrow = "→ "
 			}
-			fmt.Fprintf(&b, "%s%s%s%s", indent, branch, arrow, output.Escape(r.job))
+			fmt.Fprintf(&b, "%s%s%s%s", indent, branch, arrow, phrase.Escape(r.job))
 			if visited[r.job] && len(g.consumers[r.job]) > 0 {
 				b.WriteString(" (see above)\n")
 				continue
@@ -74,13 +74,13 @@ func (g *Graph) WriteTree(w io.Writer) error {
 		}
 	}
 	for _, source := range g.roots {
-		b.WriteString(output.Escape(source) + "\n")
+		b.WriteString(phrase.Escape(source) + "\n")
 		writeChildren(source, "")
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.jobs)) { // jobs that read each other's results without starting each other
 		if !visited[name] && len(g.jobs[name].Inputs) > 0 {
 			visited[name] = true
-			b.WriteString(output.Escape(name) + "\n")
+			b.WriteString(phrase.Escape(name) + "\n")
 			writeChildren(name, "")
 		}
 	}
@@ -116,5 +116,5 @@ func (g *Graph) WriteDot(w io.Writer) error {
 
 // dotQuote quotes a string so that Graphviz shows it literally: a backslash would begin an escape.
 func dotQuote(s string) string {
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(output.Escape(s)) + `"`
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(phrase.Escape(s)) + `"`
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -68,9 +69,9 @@ func (p *Planner) Plan(ctx context.Context, job *sheaf.Job, n int) (err error) {
 		return err
 	}
 
-	p.UI.Printf("job %q would run %s", job.Name, output.Count(r.Partitions, "partition"))
+	p.UI.Printf("job %q would run %s", job.Name, phrase.Count(r.Partitions, "partition"))
 	if job.Multiregion != nil {
-		p.UI.Printf(" over %s", output.Count(len(r.Placement.Regions), "region"))
+		p.UI.Printf(" over %s", phrase.Count(len(r.Placement.Regions), "region"))
 	}
 	p.UI.Println()
 	p.printSchedule(job, r.Changes)
@@ -88,7 +89,7 @@ func (p *Planner) Plan(ctx context.Context, job *sheaf.Job, n int) (err error) {
 	for _, id := range r.Placement.Reads {
 		p.UI.Printf("it reads the result of run %s\n", id)
 	}
-	p.UI.Printf("%s can run it\n", output.Count(r.Placement.Eligible, "node"))
+	p.UI.Printf("%s can run it\n", phrase.Count(r.Placement.Eligible, "node"))
 	for _, reason := range r.Placement.Obstacles {
 		p.UI.Println("  excluded:", formatObstacle(reason))
 	}
@@ -114,7 +115,7 @@ func (p *Planner) previewSplit(ctx context.Context, job *sheaf.Job, n int, r *re
 }
 
 func (p *Planner) printSplit(job *sheaf.Job, r *report) error {
-	s, inputs := r.Split, output.Count(len(job.Inputs), "input")
+	s, inputs := r.Split, phrase.Count(len(job.Inputs), "input")
 	switch {
 	case s == nil:
 		return nil
@@ -123,10 +124,10 @@ func (p *Planner) printSplit(job *sheaf.Job, r *report) error {
 		return nil
 	case job.Split.Columns() == nil:
 		defer p.UI.WarnEscaped(s.Warnings...)
-		p.UI.Printf("  %s of %s listed, %s in all", output.Count(s.Atoms, "atom"), output.Comma(s.Listed), output.Bytes(s.Bytes))
+		p.UI.Printf("  %s of %s listed, %s in all", phrase.Count(s.Atoms, "atom"), phrase.Comma(s.Listed), phrase.Bytes(s.Bytes))
 		if s.Partitions > 0 && s.Bytes > 0 {
-			p.UI.Printf("; partitions of %s to %s, the largest %.1f times the mean", output.Bytes(s.SmallestBytes),
-				output.Bytes(s.LargestBytes), float64(s.LargestBytes)*float64(s.Partitions)/float64(s.Bytes))
+			p.UI.Printf("; partitions of %s to %s, the largest %.1f times the mean", phrase.Bytes(s.SmallestBytes),
+				phrase.Bytes(s.LargestBytes), float64(s.LargestBytes)*float64(s.Partitions)/float64(s.Bytes))
 		}
 		p.UI.Println()
 	case len(job.Inputs) > len(job.Broadcasts()):
@@ -158,9 +159,9 @@ func CheckPlacement(placement api.PlanReply) error {
 // formatObstacle formats a reason with the number of nodes that it applies to.
 func formatObstacle(r api.Reason) string {
 	if r.Nodes == 0 {
-		return output.Escape(r.What)
+		return phrase.Escape(r.What)
 	}
-	return output.Count(r.Nodes, "node") + ": " + output.Escape(r.What)
+	return phrase.Count(r.Nodes, "node") + ": " + phrase.Escape(r.What)
 }
 
 // printParameters prints the parameters of a job, with the values or defaults that a start would use.
@@ -178,7 +179,7 @@ func (p *Planner) printParameters(list []sheaf.JobParameter) {
 			line = fmt.Sprintf("  parameter %s comes from input %q", param.Name, param.From)
 		}
 		if param.Description != "" {
-			line += ": " + output.Escape(param.Description)
+			line += ": " + phrase.Escape(param.Description)
 		}
 		p.UI.Println(line)
 	}

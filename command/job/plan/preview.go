@@ -7,7 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,11 +46,11 @@ func (p *Planner) Preview(ctx context.Context, job *sheaf.Job, n int) error {
 		return nil
 	}
 	if total.Partitions > limit && limit > 0 {
-		p.UI.Printf("… and %s more\n", output.Comma(total.Partitions-limit))
+		p.UI.Printf("… and %s more\n", phrase.Comma(total.Partitions-limit))
 	}
 	p.UI.Printf("%s, %s, %s; the smallest %s, the largest %s\n",
-		output.Count(total.Partitions, "partition"), output.Count(total.Atoms, "atom"),
-		output.Bytes(total.Bytes), output.Bytes(total.SmallestBytes), output.Bytes(total.LargestBytes))
+		phrase.Count(total.Partitions, "partition"), phrase.Count(total.Atoms, "atom"),
+		phrase.Bytes(total.Bytes), phrase.Bytes(total.SmallestBytes), phrase.Bytes(total.LargestBytes))
 	return nil
 }
 
@@ -66,17 +66,17 @@ func (p *Planner) printPartition(indent string, raw json.RawMessage, split *shea
 
 func (s partitionPreview) format(split *sheaf.Split) string {
 	if values := split.NameValues(s.Key); values != nil { // each partition reads all inputs
-		return fmt.Sprintf("%6d  %s", s.Index, output.Escape(values.String()))
+		return fmt.Sprintf("%6d  %s", s.Index, phrase.Escape(values.String()))
 	}
-	line := fmt.Sprintf("%6d  %9s  %s", s.Index, output.Bytes(s.Bytes), output.Count(max(s.Count, len(s.Atoms)), "atom"))
+	line := fmt.Sprintf("%6d  %9s  %s", s.Index, phrase.Bytes(s.Bytes), phrase.Count(max(s.Count, len(s.Atoms)), "atom"))
 	if s.Key != "" {
-		line += "  group " + output.Escape(s.Key)
+		line += "  group " + phrase.Escape(s.Key)
 	}
 	if len(s.Atoms) > 0 {
-		line += "  " + output.Escape(s.Atoms[0].Path)
+		line += "  " + phrase.Escape(s.Atoms[0].Path)
 	}
 	if len(s.Atoms) > 1 {
-		line += " … " + output.Escape(s.Atoms[len(s.Atoms)-1].Path)
+		line += " … " + phrase.Escape(s.Atoms[len(s.Atoms)-1].Path)
 	}
 	return line
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -26,7 +26,7 @@ func (p *Planner) printRegions(placement api.PlanReply, unpinned int) error {
 		}
 	}
 	if unpinned > 0 {
-		p.UI.Printf("  any of them: %s, wherever there is capacity\n", output.Count(unpinned, "partition"))
+		p.UI.Printf("  any of them: %s, wherever there is capacity\n", phrase.Count(unpinned, "partition"))
 	}
 	p.UI.WarnEscaped(placement.Warnings...)
 	return CheckPlacement(placement)
@@ -42,11 +42,11 @@ func regionLine(r api.PlanRegion) string {
 	if r.Estimated && r.Partitions > 0 {
 		qualifier = "about "
 	}
-	line := fmt.Sprintf("%s: %s%s", name, qualifier, output.Count(r.Partitions, "partition"))
+	line := fmt.Sprintf("%s: %s%s", name, qualifier, phrase.Count(r.Partitions, "partition"))
 	if r.Problem != "" {
-		return line + "; it gets none at present: " + output.Escape(r.Problem)
+		return line + "; it gets none at present: " + phrase.Escape(r.Problem)
 	}
-	return fmt.Sprintf("%s; %s can run it, with capacity for %s", line, output.Count(r.Eligible, "node"), output.Comma(r.Slots))
+	return fmt.Sprintf("%s; %s can run it, with capacity for %s", line, phrase.Count(r.Eligible, "node"), phrase.Comma(r.Slots))
 }
 
 // splitByRegion counts the partitions that the regions would get from a split. Each region lists the inputs that only it can

@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/cron"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -33,7 +34,7 @@ func (p *Planner) printSchedule(job *sheaf.Job, changes []string) {
 		if i == 0 {
 			p.UI.Println("  submitting it changes the job that the cluster keeps:")
 		}
-		p.UI.Println("    " + output.Escape(line))
+		p.UI.Println("    " + phrase.Escape(line))
 	}
 }
 

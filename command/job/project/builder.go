@@ -7,7 +7,7 @@ import (
 	"path"
 	"path/filepath"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -28,7 +28,7 @@ type Builder struct {
 	linked         usage                          // of the directories that links of items lead to
 	journals       []string                       // ignored files with the name of a journal
 
-	environments, absolute output.Examples // what the command names, and what stays behind
+	environments, absolute phrase.Examples // what the command names, and what stays behind
 }
 
 // NewBuilder returns the builder of an empty tree.
@@ -161,7 +161,7 @@ func (b *Builder) follow(p string, files bool) string {
 // Warnings describes what tasks do not see although the user may expect it.
 func (b *Builder) Warnings() (list []string) {
 	list = b.environments.AppendTo(list, "environments stay on this machine: %s\n"+
-		output.RemedyInstallPackages+", and name the program without its directory")
+		phrase.RemedyInstallPackages+", and name the program without its directory")
 	return b.absolute.AppendTo(list, "absolute paths mean the files of the node, and nothing comes back from there: %s\n"+
 		"for the files of this machine, write relative paths")
 }

@@ -6,8 +6,8 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/subpath"
 )
 
@@ -99,13 +99,13 @@ func (m *Missed) Warning() string {
 	if len(paths) == 0 {
 		return ""
 	}
-	var names output.Examples
+	var names phrase.Examples
 	for _, p := range paths {
 		names.Add(p)
 	}
 	flags, covering := "", cover(paths)
-	for _, p := range covering[:min(len(covering), output.MaxExamples)] {
-		flags += " -with " + output.ShellQuote(p)
+	for _, p := range covering[:min(len(covering), phrase.MaxExamples)] {
+		flags += " -with " + phrase.ShellQuote(p)
 	}
 	return names.AppendTo(nil, "tasks looked for files that you have, but that did not travel: %s")[0] +
 		"\nto send them, add" + flags + "; if tasks do not need them, add -ignore PATH"

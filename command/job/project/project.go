@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -73,15 +73,15 @@ func (w *walker) checkSize(incomplete bool) error {
 	names := slices.SortedFunc(maps.Keys(totals), func(a, b string) int {
 		return cmp.Or(cmp.Compare(share(b), share(a)), cmp.Compare(a, b))
 	})
-	names = names[:min(len(names), output.MaxExamples)]
+	names = names[:min(len(names), phrase.MaxExamples)]
 	for i, name := range names {
-		names[i] = fmt.Sprintf("%q (%s, %s)", name, output.Count(int(totals[name].files), "file"), output.Bytes(totals[name].bytes))
+		names[i] = fmt.Sprintf("%q (%s, %s)", name, phrase.Count(int(totals[name].files), "file"), phrase.Bytes(totals[name].bytes))
 	}
-	size := output.Count(files, "file") + " and " + output.Bytes(w.bytes)
+	size := phrase.Count(files, "file") + " and " + phrase.Bytes(w.bytes)
 	if incomplete {
 		size = "more than " + size
 	}
 	return sheaf.TooLarge.Errorf("this directory has %s to send; the largest entries are %s", size, strings.Join(names, ", ")).
-		WithLimitf("%s files and %s", output.Comma(maxFiles), output.Bytes(int64(maxBytes))).
+		WithLimitf("%s files and %s", phrase.Comma(maxFiles), phrase.Bytes(int64(maxBytes))).
 		WithHint("name the directory of your code with -project DIR, list the rest in .sheafignore, or send it all with -project .")
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -84,7 +85,7 @@ func (r *Submitter) openState(jobs []*sheaf.Job) *statedir.Dir {
 	}
 	dir, err := statedir.OpenPipeline(file, key...)
 	if err != nil {
-		ignored.NoState.With(output.WithHint(err)).WarnOf(r.UI, "reuse")
+		ignored.NoState.With(phrase.WithHint(err)).WarnOf(r.UI, "reuse")
 		return nil
 	}
 	dir.Describe(r.UI, statedir.Description{Command: "job run -local " + file, Out: r.Dir, IsLasting: true})
@@ -179,7 +180,7 @@ func (r *Submitter) stopLocal(watchCtx context.Context, p *pipeline.Pipeline, ca
 		err = write(ctx, runs)
 	}
 	if err != nil {
-		r.UI.Warnf("the finished partitions are not in %s: %s", r.Dir, output.WithHint(err))
+		r.UI.Warnf("the finished partitions are not in %s: %s", r.Dir, phrase.WithHint(err))
 	}
 	return cause
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -90,7 +91,7 @@ func (r *Submitter) StartCommand(job *sheaf.Job) string {
 	given, _ := r.Builder.Params.Values() // that command reports errors
 	for _, p := range job.Parameters {
 		if value, ok := given[p.Name]; ok {
-			command += " -param " + output.ShellQuote(p.Name+"="+value)
+			command += " -param " + phrase.ShellQuote(p.Name+"="+value)
 		} else if p.Default == nil && p.From == "" {
 			command += " -param " + p.Name + "=VALUE"
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/data/output/result"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -172,7 +173,7 @@ func (r *Submitter) follow(ctx context.Context, client *api.Client, reply api.Su
 // resultsCommand returns the command that writes the result of a run to a directory once the run has ended.
 func (r *Submitter) resultsCommand(id sheaf.RunID, dir string) string {
 	runArgs := r.Conn.RunArgs(id)
-	command := fmt.Sprintf("agent job wait %s && agent job results %[1]s -o %s", runArgs, output.ShellQuote(dir))
+	command := fmt.Sprintf("agent job wait %s && agent job results %[1]s -o %s", runArgs, phrase.ShellQuote(dir))
 	if r.Flat {
 		command += " -flat"
 	}
@@ -214,7 +215,7 @@ func (r *Submitter) Finish(ctx context.Context, client *api.Client, s sheaf.RunS
 			sum, failedErr := d.WriteFailed(ctx, id, dir, nil)
 			err = errors.Join(err, failedErr)
 			if sum.Files > 0 {
-				r.UI.Hintf("%s: %s of failed attempts", dir, output.Count(sum.Files, "file"))
+				r.UI.Hintf("%s: %s of failed attempts", dir, phrase.Count(sum.Files, "file"))
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -62,7 +63,7 @@ var screenKeys = map[screen]string{
 func (m *model) footer() []string {
 	var lines []string
 	if m.fetchErr != nil {
-		text := output.Escape(m.fetchErr.Error())
+		text := phrase.Escape(m.fetchErr.Error())
 		if m.upToDate() {
 			text = "not updated since " + m.data.fetchedAt.Format(time.TimeOnly) + ": " + text
 		}
@@ -71,7 +72,7 @@ func (m *model) footer() []string {
 		}
 	}
 	if m.filterInput != nil {
-		text := "Name or expression: " + output.Escape(*m.filterInput) + "█"
+		text := "Name or expression: " + phrase.Escape(*m.filterInput) + "█"
 		return append(lines, ansi.TruncateLeft(text, lipgloss.Width(text)-m.width, ""))
 	}
 	keys := screenKeys[m.query.screen]
@@ -88,7 +89,7 @@ func (m *model) content() (header, body []string) {
 		if q.stderr {
 			stream = "stderr"
 		}
-		header = []string{fmt.Sprintf("%s/%d: the last %d lines of %s", output.Escape(q.run), q.partition, maxLogLines, stream), ""}
+		header = []string{fmt.Sprintf("%s/%d: the last %d lines of %s", phrase.Escape(q.run), q.partition, maxLogLines, stream), ""}
 	}
 	switch {
 	case !m.upToDate() && m.fetchErr != nil:
@@ -126,21 +127,21 @@ func (m *model) overview() []string {
 		if n == 0 {
 			style = output.Plain
 		}
-		return m.color(output.Comma(n)+" "+text, style)
+		return m.color(phrase.Comma(n)+" "+text, style)
 	}
 	lines := []string{fmt.Sprintf("Last 24 h: %s, %s · %s · %s", count(s.totals.LastDay[sheaf.RunFailed], "failed", output.Red),
 		count(s.totals.LastDay[sheaf.RunSucceeded], "succeeded", output.Green), count(unfinished, "unfinished", output.Yellow),
 		s.fetchedAt.Format(time.TimeOnly))}
 	if s.standingMeta.Total > 0 {
 		lines = append(lines,
-			output.Count(s.standingMeta.Total, "standing job")+", "+count(s.standingMeta.Troubled, "failed last time", output.Red))
+			phrase.Count(s.standingMeta.Total, "standing job")+", "+count(s.standingMeta.Troubled, "failed last time", output.Red))
 		lines = append(lines, m.standingLines()...)
 	}
 	lines = append(lines, m.nodesTitle())
 	lines = append(lines, m.nodeLines()...)
-	title := output.Count(s.totals.Total, "run")
+	title := phrase.Count(s.totals.Total, "run")
 	if filter := strings.TrimSpace(s.query.status + " " + s.query.search); filter != "" {
-		title = fmt.Sprintf("%s of %s: %s", output.Comma(s.matching), title, output.Escape(filter))
+		title = fmt.Sprintf("%s of %s: %s", phrase.Comma(s.matching), title, phrase.Escape(filter))
 	}
 	if len(s.runs) < s.matching {
 		title += fmt.Sprintf(" (%d on this page)", len(s.runs))
@@ -163,7 +164,7 @@ func (m *model) status(r sheaf.RunStub) string {
 	if r.Stuck != "" {
 		return m.color("! stuck", output.Yellow)
 	}
-	return m.color("▸ "+output.Escape(string(r.Status)), output.Yellow)
+	return m.color("▸ "+phrase.Escape(string(r.Status)), output.Yellow)
 }
 
 func (m *model) standingLines() []string {
@@ -178,7 +179,7 @@ func (m *model) standingLines() []string {
 		} else if job.Next != nil {
 			next = "next in " + output.Duration(job.Next.Sub(m.data.fetchedAt).Round(time.Second))
 		}
-		rows = append(rows, []string{"  " + output.Escape(job.Name), last, next})
+		rows = append(rows, []string{"  " + phrase.Escape(job.Name), last, next})
 	}
 	return new(output.Columns).Align(rows)
 }
@@ -187,11 +188,11 @@ func (m *model) nodesTitle() string {
 	s := &m.data
 	switch {
 	case s.nodesErr != nil:
-		return "nodes: " + output.Escape(s.nodesErr.Error())
+		return "nodes: " + phrase.Escape(s.nodesErr.Error())
 	case s.nodesMeta.Troubled > 0:
-		return output.Count(s.nodesMeta.Total, "node") + ", " + m.color(fmt.Sprintf("%d with problems", s.nodesMeta.Troubled), output.Red)
+		return phrase.Count(s.nodesMeta.Total, "node") + ", " + m.color(fmt.Sprintf("%d with problems", s.nodesMeta.Troubled), output.Red)
 	}
-	return output.Count(s.nodesMeta.Total, "node")
+	return phrase.Count(s.nodesMeta.Total, "node")
 }
 
 func (m *model) nodeLines() []string {
@@ -205,8 +206,8 @@ func (m *model) nodeLines() []string {
 			note = "full: " + n.Bottleneck
 		}
 		rows = append(rows,
-			[]string{"  " + output.Escape(n.Name), output.Escape(output.NodeStatus(n)), fmt.Sprintf("%s %3.0f %%", bar, 100*load),
-				output.Escape(note)})
+			[]string{"  " + phrase.Escape(n.Name), phrase.Escape(output.NodeStatus(n)), fmt.Sprintf("%s %3.0f %%", bar, 100*load),
+				phrase.Escape(note)})
 	}
 	return new(output.Columns).Align(rows)
 }
@@ -215,7 +216,7 @@ func (m *model) nodeLines() []string {
 func (m *model) runLines() []string {
 	rows := [][]string{{"  RUN", "STATUS", "", "DONE", "FAILED", "TOOK", ""}}
 	for _, r := range m.data.runs {
-		id, p := output.Truncate(output.Escape(string(r.ID)), max(m.width/3, minIDWidth)), r.Partitions
+		id, p := output.Truncate(phrase.Escape(string(r.ID)), max(m.width/3, minIDWidth)), r.Partitions
 		if r.ID == m.selected {
 			id = "> " + m.color(id, output.Plain.Reverse(true))
 		} else {
@@ -223,8 +224,8 @@ func (m *model) runLines() []string {
 		}
 		took := cmp.Or(output.Took(r, m.data.fetchedAt), "-")
 		rows = append(rows, []string{
-			id, m.status(r), progress.Bar(m.ui, m.ui.Stdout, p, barWidth), output.Comma(output.Done(p)) + "/" + output.Comma(p.Total),
-			output.Comma(p.Failed), took, output.Escape(cmp.Or(r.Stuck, r.Error)),
+			id, m.status(r), progress.Bar(m.ui, m.ui.Stdout, p, barWidth), phrase.Comma(output.Done(p)) + "/" + phrase.Comma(p.Total),
+			phrase.Comma(p.Failed), took, phrase.Escape(cmp.Or(r.Stuck, r.Error)),
 		})
 	}
 	return new(output.Columns).Align(rows)

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -185,7 +185,7 @@ func TestRejected(t *testing.T) {
 		{batch, "cat $dir/{}", "takes only one"},
 		{batch, "{}", "the program takes only one"},
 	} {
-		if _, err := parse(t, c.items, c.command); err == nil || !strings.Contains(output.WithHint(err), c.want) {
+		if _, err := parse(t, c.items, c.command); err == nil || !strings.Contains(phrase.WithHint(err), c.want) {
 			t.Errorf("%q: got %v, want an error with %q", c.command, err, c.want)
 		}
 	}

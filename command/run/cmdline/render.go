@@ -7,6 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -28,7 +29,7 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 	}
 	words := c.args
 	if s := c.script; s != nil {
-		if text, ok := s.Show(func(w shellscript.Word) []string { return values(s.word(w)) }, output.ShellQuote); ok {
+		if text, ok := s.Show(func(w shellscript.Word) []string { return values(s.word(w)) }, phrase.ShellQuote); ok {
 			words = slices.Clone(c.typed)
 			words[s.index] = literalWord(text)
 		}

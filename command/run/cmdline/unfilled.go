@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/modifier"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -64,7 +64,7 @@ func (s *scanner) checkBraces(before, content, after string) error {
 		} else if s.kind != items.Rows && s.kind != items.Lines {
 			remedy = "to give a task several files, add -n or -group-by"
 		}
-		return sheaf.Invalid.Errorf("{%s} has no value: each item has only %s", content, output.Count(len(s.columns), "column")).
+		return sheaf.Invalid.Errorf("{%s} has no value: each item has only %s", content, phrase.Count(len(s.columns), "column")).
 			WithHint(remedy + "; " + literal)
 	case whole && isTable && !s.hasCode && isColumnName(name):
 		remedy := fmt.Sprintf("the columns are %.200q", s.columns)

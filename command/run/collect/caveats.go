@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -62,8 +63,8 @@ func (c *caveats) warn(ui *output.UI, in target.Inputs, ofRun []string) {
 	c.warnContinued(ui, in)
 	if c.untraced.count > 0 && w.Request.Resume.SkipsItems() {
 		ui.Warnf("%s ran without a trace, such as that of %q: %s\n"+
-			"name the files that tasks read with -with PATH, and "+output.RemedyNoTrace,
-			output.Count(c.untraced.count, "task"), workload.Shorten(w.Label(c.untraced.first)), output.Escape(c.gap))
+			"name the files that tasks read with -with PATH, and "+phrase.RemedyNoTrace,
+			phrase.Count(c.untraced.count, "task"), workload.Shorten(w.Label(c.untraced.first)), phrase.Escape(c.gap))
 	}
 }
 
@@ -88,12 +89,12 @@ func (c *caveats) warnContinued(ui *output.UI, in target.Inputs) {
 	if count == 0 {
 		return
 	}
-	tasks := output.Count(count, "task")
+	tasks := phrase.Count(count, "task")
 	if !w.Once() {
 		if example == "" {
 			example = w.Label(c.continued.first)
 		}
-		tasks += ", such as " + output.Escape(workload.Shorten(example)) + ","
+		tasks += ", such as " + phrase.Escape(workload.Shorten(example)) + ","
 	}
 	if !in.Checkpoints.DetectsContinuation() {
 		tasks += " may have"

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/command/files/userfile"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // checkDirectory returns an error if a line names a pending item by another path: from here through a link, or else from the directory
@@ -41,13 +41,13 @@ func (m *matcher) checkDirectory(l *list, name string, states []status) error {
 
 // directoryHint says how to run the command in a directory. There, a relative name of the list would begin a new one.
 func directoryHint(dir, name string) string {
-	hint := "begin the command with: cd " + output.ShellQuote(dir) + " &&"
+	hint := "begin the command with: cd " + phrase.ShellQuote(dir) + " &&"
 	if filepath.IsAbs(name) {
 		return hint
 	}
 	path, _ := filepath.Abs(name)         // dir was found from it
 	fromDir, _ := filepath.Rel(dir, path) // both are absolute
-	return hint + " and write -done " + output.ShellQuote(fromDir) + ", and the other paths, as from there"
+	return hint + " and write -done " + phrase.ShellQuote(fromDir) + ", and the other paths, as from there"
 }
 
 // indexPaths returns a form of the path of each pending member.

@@ -20,6 +20,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -91,7 +92,7 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 	}
 	earlier, err := uptodate.Open(c.state.Path, uptodate.Options{Mode: uptodate.Resume, Command: command, Origin: origin.Path,
 		Accept: c.req.Resume.Accept, Rerun: c.req.Resume.Rerun, Warn: c.ui.WarnLines,
-		Notify: func(message string) { done.Note = strings.TrimPrefix(done.Note+"; "+output.Escape(message), "; ") }})
+		Notify: func(message string) { done.Note = strings.TrimPrefix(done.Note+"; "+phrase.Escape(message), "; ") }})
 	if err != nil {
 		return err
 	}
@@ -201,8 +202,8 @@ func (c *CallLog) record(e api.Ended, t *deps.Trace, calls []int32, name string,
 	}
 	if gap := findGap(t, len(calls)); gap != "" && !c.warned {
 		c.warned = true
-		c.ui.Warnf("calls ran without a trace: %s\nname the files that they read with -with PATH, and "+output.RemedyNoTrace,
-			output.Escape(gap))
+		c.ui.Warnf("calls ran without a trace: %s\nname the files that they read with -with PATH, and "+phrase.RemedyNoTrace,
+			phrase.Escape(gap))
 	}
 	c.recorder.RecordCalls(calls, t, e.Started, time.Duration(e.DurationMs)*time.Millisecond)
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // feed runs the requests of a program concurrently, on one target and with the same workers.
@@ -59,7 +60,7 @@ func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *s
 			running.Go(func() {
 				done := event{ID: m.ID, Type: "done"}
 				if err := f.handle(ctx, m, &done); err != nil {
-					done.Error = output.WithHint(err)
+					done.Error = phrase.WithHint(err)
 				}
 				if err := f.events.send(done); err != nil {
 					cancel(err)

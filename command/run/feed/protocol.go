@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // message is a line of stdin with -feed. See PROTOCOL.md.
@@ -116,7 +117,7 @@ func (s *sender) send(e event) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if wantsCodes() {
-		e.Error, e.Note = output.Adapt(e.Error, output.EncodeRemedies), output.Adapt(e.Note, output.EncodeRemedies)
+		e.Error, e.Note = output.Adapt(e.Error, phrase.EncodeRemedies), output.Adapt(e.Note, phrase.EncodeRemedies)
 	}
 	if err := s.encoder.Encode(e); err != nil {
 		return fmt.Errorf("write to standard output: %w", err)
@@ -136,6 +137,6 @@ var wantsCodes = sync.OnceValue(func() bool {
 // EncodeRemedies makes the messages on stderr have those codes too.
 func EncodeRemedies(ui *output.UI) {
 	if rewrite := ui.Rewriter; wantsCodes() {
-		ui.Rewriter = func(message string) string { return output.EncodeRemedies(rewrite(message)) }
+		ui.Rewriter = func(message string) string { return phrase.EncodeRemedies(rewrite(message)) }
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"mvdan.cc/sh/v3/pattern"
 	"mvdan.cc/sh/v3/syntax"
 
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -109,7 +109,7 @@ func (w *walker) noMatchHint(glob string) string {
 		literal := glob[:bracket] + name
 		if exists(literal) {
 			escaped := strings.ReplaceAll(literal, "[", `\[`) + glob[len(literal):]
-			return "[...] matches one of the characters within; for the brackets themselves, write " + output.ShellQuote(escaped)
+			return "[...] matches one of the characters within; for the brackets themselves, write " + phrase.ShellQuote(escaped)
 		}
 	}
 	prefix, warnings := fixedPrefix(glob), w.list.Warnings
@@ -118,7 +118,7 @@ func (w *walker) noMatchHint(glob string) string {
 		return "globs never match below -o: choose a directory for -o that does not contain the items"
 	case len(w.dirs) > 0:
 		return fmt.Sprintf("it matches only directories: write %s for them, or %s for their files",
-			output.ShellQuote(glob+"/"), output.ShellQuote(glob+"/**"))
+			phrase.ShellQuote(glob+"/"), phrase.ShellQuote(glob+"/**"))
 	case len(warnings) > 0:
 		return warnings[len(warnings)-1]
 	case prefix != "" && !exists(prefix):
@@ -140,8 +140,8 @@ func (l *List) noteDirs(glob string, dirs []string) {
 	if len(dirs) == 1 {
 		noun = "directory,"
 	}
-	l.Notes = append(l.Notes, fmt.Sprintf("%s takes only files and skips %s %s %q; for directories, add %s", output.ShellQuote(glob),
-		output.Comma(len(dirs)), noun, slices.Min(dirs), output.ShellQuote(glob+"/")))
+	l.Notes = append(l.Notes, fmt.Sprintf("%s takes only files and skips %s %s %q; for directories, add %s", phrase.ShellQuote(glob),
+		phrase.Comma(len(dirs)), noun, slices.Min(dirs), phrase.ShellQuote(glob+"/")))
 }
 
 // fixedPrefix returns the directories at the start of a glob that have no wildcard, with the last slash.

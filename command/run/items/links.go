@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/subpath"
 )
 
@@ -107,7 +107,7 @@ func (w *walker) warnLinks(glob string) {
 		if len(links) > maxWarnings {
 			names += " …"
 		}
-		w.list.warnf(format, output.ShellQuote(glob), output.Count(len(links), "link"), names)
+		w.list.warnf(format, phrase.ShellQuote(glob), phrase.Count(len(links), "link"), names)
 	}
 	warn(w.skipped, "%s enters each directory once, and skips %s to what it has under another name: %s")
 	warn(w.outside, "%s takes items from behind %s out of its directory, where find would not look: %s")

@@ -11,8 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -133,7 +133,7 @@ func TestRead(t *testing.T) {
 	} {
 		l, err := Read(t.Context(), c.options)
 		want, fails := strings.CutPrefix(c.want, "!")
-		if err != nil && (!fails || !strings.Contains(output.WithHint(err), want)) {
+		if err != nil && (!fails || !strings.Contains(phrase.WithHint(err), want)) {
 			t.Errorf("%+v: got %v, want %q", c.options, err, c.want)
 		} else if err == nil && describe(l) != c.want {
 			t.Errorf("%+v: got %q, want %q", c.options, describe(l), c.want)

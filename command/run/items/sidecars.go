@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -75,7 +75,7 @@ func (p *Plan) SidecarWarning() string {
 				return fmt.Sprintf("the task of %q will not see %q beside it, because only items are downloaded\n"+
 					"if the program reads such files, run each folder with %s -group-by '([^/.]+)[^/]*$' -uneven, and {1.}%s for the "+
 					"item", item,
-					path.Base(sidecar), output.ShellQuote(item[:strings.LastIndexByte(item, '/')]+"/*"), path.Ext(item))
+					path.Base(sidecar), phrase.ShellQuote(item[:strings.LastIndexByte(item, '/')]+"/*"), path.Ext(item))
 			}
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -44,7 +45,7 @@ func Adopt(ctx context.Context, env target.Env, req *request.Request, earlier *r
 		earlier.Journal.WarnLateChanges(lingerTime)
 	case req.Output.DryRun:
 		env.UI.Warnf("run %s has outlived its command: without -dry-run, it is stopped, and what it has finished counts",
-			output.Escape(a.orphan.Run))
+			phrase.Escape(a.orphan.Run))
 	default:
 		if err := a.run(ctx); err != nil {
 			return err
@@ -80,7 +81,7 @@ func (a *adoption) run(ctx context.Context) error {
 	case err != nil:
 		a.ui.Warnf("run %s has outlived its command, and not all that it has done is known: %s\n"+
 			"the other items run again; if it still runs, stop it with `agent job stop %[1]s`",
-			output.Escape(a.orphan.Run), output.Escape(err.Error()))
+			phrase.Escape(a.orphan.Run), phrase.Escape(err.Error()))
 	}
 	return nil
 }
@@ -104,10 +105,10 @@ func (a *adoption) stop(ctx context.Context) (client *api.Client, end time.Time,
 		}
 		return client, end, nil
 	}
-	a.ui.Notef("stopping run %s, which has outlived its command", output.Escape(id))
+	a.ui.Notef("stopping run %s, which has outlived its command", phrase.Escape(id))
 	evictErr := target.Evict(ctx, client, id)
 	if evictErr != nil && !errors.Is(ctx.Err(), context.Canceled) {
-		a.ui.Warnf("some tasks of run %s have not reported their end: they may still write, and their items run again", output.Escape(id))
+		a.ui.Warnf("some tasks of run %s have not reported their end: they may still write, and their items run again", phrase.Escape(id))
 	}
 	end = time.Now() // even if tasks still write: a later time would attribute the user's next edits to them
 	err = target.Stop(ctx, client, id)

@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/state/uptodate"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -107,7 +107,7 @@ func (t *Tracker) StopEarlier(ctx context.Context, env target.Env, namespace str
 	for _, id := range slices.Backward(old.IDs) {
 		if err := stop(string(id)); err != nil {
 			env.UI.Warnf("run %s of a killed command may continue, in namespace %q at %s: %v",
-				output.Escape(string(id)), old.Namespace, output.Escape(cmp.Or(old.Address, "the default address")), err)
+				phrase.Escape(string(id)), old.Namespace, phrase.Escape(cmp.Or(old.Address, "the default address")), err)
 		}
 	}
 }

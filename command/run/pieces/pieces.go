@@ -18,10 +18,10 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -209,7 +209,7 @@ func (s *Set) listPieces(maxBytes int64) error {
 
 // describe returns the text around a command that shows where its piece comes from: a pipe that works when pasted, or else a comment.
 func (s *Set) describe(f *file, p *sheaf.Piece) (before, after string) {
-	name := output.ShellQuote(f.name)
+	name := phrase.ShellQuote(f.name)
 	isPlainFile := f.spool == nil && !f.compressed
 	switch {
 	case p.IsParquet():

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -56,7 +57,7 @@ func UploadUnsent(ui *output.UI, req *request.Request, bucket *outbucket.Bucket)
 		if err != nil {
 			return fmt.Errorf("upload the files in %q: %w", dir, err)
 		}
-		ui.Notef("uploaded the files of %s that an earlier run had left in %q", output.Count(len(tasks), "task"), dir)
+		ui.Notef("uploaded the files of %s that an earlier run had left in %q", phrase.Count(len(tasks), "task"), dir)
 		_ = os.Remove(dir) // otherwise the next run does
 	}
 	return nil

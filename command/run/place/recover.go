@@ -8,6 +8,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // removeScript removes the directory $1. It does so again, because a task that was starting may have created its {out} meanwhile.
@@ -70,6 +71,6 @@ func WarnKept(ui *output.UI, req *request.Request) {
 // NoteRestored reports the items that have been moved back.
 func NoteRestored(ui *output.UI, paths []string) {
 	if len(paths) > 0 {
-		ui.Notef("moved %s back from the {out} of unfinished tasks, such as %q", output.Count(len(paths), "item"), paths[0])
+		ui.Notef("moved %s back from the {out} of unfinished tasks, such as %q", phrase.Count(len(paths), "item"), paths[0])
 	}
 }

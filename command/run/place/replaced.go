@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // noClobber matches a command with {out} and a flag that protects an existing target.
@@ -46,6 +47,6 @@ func WarnAppended(ui *output.UI, w *workload.Work) {
 	if len(files) > 0 {
 		ui.Warnf("{out} starts empty, so appending to it replaces %s, such as %q\n"+
 			"to keep their content, append to a path without {out}; if you mean to replace them, write > first",
-			output.Count(len(files), "existing file"), files[0])
+			phrase.Count(len(files), "existing file"), files[0])
 	}
 }

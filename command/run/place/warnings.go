@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/state/uptodate"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // WarnAboutResults reports results that are probably not what the user expects. progress may be nil.
@@ -32,7 +32,7 @@ func (o *Out) warnMisplaced() {
 	if o.work.Command.NeedsRelativeOut() {
 		remedy = "{out} is a relative path here: before a cd, save it with o=$(realpath {out})"
 	}
-	o.ui.Warnf("%s succeeded without a file in {out}\n%s", output.Count(int(empty), "task"), remedy)
+	o.ui.Warnf("%s succeeded without a file in {out}\n%s", phrase.Count(int(empty), "task"), remedy)
 }
 
 // warnStale warns about outputs of an earlier run that had more pieces or batches: a glob over -o would count records twice.

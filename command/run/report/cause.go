@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target/sharedfs"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -79,7 +79,7 @@ func hasFixedPath(w *workload.Work) bool {
 // conflictHint returns how to avoid an error, if it is that two tasks have written one path.
 func conflictHint(err error) string {
 	if _, ok := errors.AsType[*returned.ConflictError](err); ok {
-		return output.RemedyOwnFile + ", or print to stdout and redirect that of `agent run`"
+		return phrase.RemedyOwnFile + ", or print to stdout and redirect that of `agent run`"
 	}
 	if errors.Is(err, sharedfs.ErrOtherUser) {
 		return "leave out -shared-fs, so that the results come back as your files, or have the agents run as you"

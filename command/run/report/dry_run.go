@@ -7,13 +7,14 @@ import (
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // PrintCommands prints the command of each partition, for -dry-run. With -resume it first says why each would run.
 func PrintCommands(ui *output.UI, w *workload.Work, progress *uptodate.Progress) error {
 	if w.Request.Resume.Mode == uptodate.Resume && !w.Once() {
 		for partition := range w.Plan.Len() {
-			line := output.Escape(w.Label(partition) + ": " + progress.Reason(w.Plan.Items(partition)))
+			line := phrase.Escape(w.Label(partition) + ": " + progress.Reason(w.Plan.Items(partition)))
 			fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, line, output.Dim)) // Notef would adapt the label
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 const (
@@ -82,7 +82,7 @@ func (s *failures) add(f failure) {
 	}
 	g := s.groups[i]
 	if len(g.labels) < maxNamedItems {
-		g.labels = append(g.labels, output.Escape(workload.Shorten(f.label)))
+		g.labels = append(g.labels, phrase.Escape(workload.Shorten(f.label)))
 	}
 	if f.host != "" && len(g.hosts) <= maxNamedHosts && !slices.Contains(g.hosts, f.host) {
 		g.hosts = append(g.hosts, f.host)
@@ -108,9 +108,9 @@ func (s *failures) print(w io.Writer, command func(partition int) string) {
 	for _, g := range s.groups {
 		labels := strings.Join(g.labels, ", ")
 		if more := g.count - len(g.labels); more > 0 {
-			labels += " and " + output.Comma(more) + " more"
+			labels += " and " + phrase.Comma(more) + " more"
 		}
-		fmt.Fprintf(w, "  %s\n    %s\n", output.Escape(g.first.describe()+g.describeHosts()), labels)
+		fmt.Fprintf(w, "  %s\n    %s\n", phrase.Escape(g.first.describe()+g.describeHosts()), labels)
 		if line := command(g.first.partition); line != "" && len(line) <= maxCommandBytes {
 			fmt.Fprintln(w, "   ", line)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,7 +47,7 @@ func (t *Tally) Outcome(e Ending) error {
 func (t *Tally) taskOutcome() error {
 	e := t.last
 	cause, hint := DescribeFailure(t.work, e)
-	message := strings.TrimSpace(output.Escape(cause+onHost(e)) + "\n" + hint)
+	message := strings.TrimSpace(phrase.Escape(cause+onHost(e)) + "\n" + hint)
 	switch err := t.rejected[e.Partition].err; {
 	case err != nil:
 		return &exit.Error{Code: exit.RunFailed, Err: err}

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/internal/errorline"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -91,7 +92,7 @@ func (p *Printer) Write(partition int, stderr bool, data []byte) {
 		p.stdoutBegun = true
 	}
 	if p.work.Request.Output.Tag && p.tag == "" && !p.work.Once() {
-		p.tag = output.Escape(p.work.Label(partition)) + "\t"
+		p.tag = phrase.Escape(p.work.Label(partition)) + "\t"
 	}
 	p.noteErr(p.console.Write(stderr, p.tag, data))
 }
@@ -145,7 +146,7 @@ func (p *Printer) replayBefore(partition int) {
 func (p *Printer) replay(first, count int, stdout io.Reader) error {
 	tagged, tag := p.work.Request.Output.Tag, ""
 	if tagged {
-		tag = output.Escape(p.work.List.TaskName(first, count)) + "\t"
+		tag = phrase.Escape(p.work.List.TaskName(first, count)) + "\t"
 	}
 	if p.buffer == nil {
 		p.buffer = make([]byte, replayBufferSize)

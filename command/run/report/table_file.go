@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/resulttable"
 )
 
@@ -55,7 +56,7 @@ func (t *Table) save(ui *output.UI, out *place.Out, state resume.State, isFinal 
 		current = merged // a resumed sweep keeps the rows of the combinations that it leaves out
 		if isFinal && state.Progress.StartsOver() {
 			ui.Warnf("%s keeps %s of other combinations, which ran with other code\nto update them, resume the whole sweep",
-				strings.TrimSuffix(req.Output.Name(), "/")+"/"+place.TableName, output.Count(others, "row"))
+				strings.TrimSuffix(req.Output.Name(), "/")+"/"+place.TableName, phrase.Count(others, "row"))
 		}
 	}
 	if err := t.protect(ui, out.Dir, state, earlier, isUpdate || bytes.Equal(earlier, current)); err != nil {

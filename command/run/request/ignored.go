@@ -7,6 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // WarnIgnoredOnTarget warns about the flags that have no effect on the target.
@@ -48,7 +49,7 @@ func (r *Request) warnFilesTakenAsFlags(ui *output.UI) {
 			continue
 		}
 		if arg != r.Output.Dir && !slices.Contains(r.Args, "./"+arg) {
-			ui.Warnf("%s counts as a flag, although a file has that name\nto include the file, quote the glob", output.Escape(arg))
+			ui.Warnf("%s counts as a flag, although a file has that name\nto include the file, quote the glob", phrase.Escape(arg))
 		}
 	}
 }

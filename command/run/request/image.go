@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -97,7 +98,7 @@ func (r *Request) chooseRuntime(ctx context.Context, ui *output.UI) (err error) 
 	case schema.FindOCIRuntime() == "":
 		return exit.Errorf(exit.Unplaced,
 			"-image needs a container runtime: apptainer, runc and crun are not in PATH, and you cannot use containerd at %s\n"+
-				"install Docker, Podman or Apptainer, or load its module", output.Escape(schema.ContainerdSocket()))
+				"install Docker, Podman or Apptainer, or load its module", phrase.Escape(schema.ContainerdSocket()))
 	case r.Tasks.GPUs > 0:
 		return exit.Errorf(exit.Unplaced, "-image with -gpus needs Apptainer or containerd, and this machine has only runc or crun\n"+
 			"install Apptainer, which needs no root")
@@ -115,7 +116,7 @@ func (f *Image) findID(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return &exit.Error{Code: exit.Code(ctx.Err())}
 	case sheaf.ClassOf(err) == sheaf.Invalid:
-		return exit.Usagef("-image %q: %s", f.text, output.WithHint(err))
+		return exit.Usagef("-image %q: %s", f.text, phrase.WithHint(err))
 	}
 	return exit.Errorf(exit.RunFailed, "-image %q: %v", f.text, err)
 }
@@ -134,7 +135,7 @@ func (f *Image) parseName() (err error) {
 	}
 	info, err := os.Stat(f.text)
 	if err == nil && !info.IsDir() && strings.Contains(f.text, ".t") { // .tar, .tgz
-		return exit.Usagef("-image %q: it is a file\nwrite -image %s", f.text, output.ShellQuote("docker-archive:"+f.text))
+		return exit.Usagef("-image %q: it is a file\nwrite -image %s", f.text, phrase.ShellQuote("docker-archive:"+f.text))
 	}
 	f.Name = sheaf.TrimImageScheme(f.text)
 	return nil

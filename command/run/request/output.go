@@ -10,8 +10,8 @@ import (
 
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/bucket"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
@@ -55,7 +55,7 @@ func (f *Output) check(isJobspec bool) (err error) {
 			url)
 	}
 	if f.Bucket, err = bucket.OpenAsUser(url); err != nil {
-		return exit.Usagef("-o: %s", output.WithHint(err))
+		return exit.Usagef("-o: %s", phrase.WithHint(err))
 	}
 	f.Dir = ""
 	if !isJobspec {

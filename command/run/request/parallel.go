@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // maxHintValues limits the values after ::: that a hint repeats. More of them come from a glob.
@@ -27,11 +27,11 @@ func checkParallelSyntax(program string, args []string) error {
 	words := slices.Concat(parallelItems(args[start:]), []string{"--"}, args[:start])
 	for i, w := range words {
 		if w != "{}" {
-			words[i] = output.ShellQuote(w)
+			words[i] = phrase.ShellQuote(w)
 		}
 	}
 	return exit.Usagef("%s is the syntax of GNU parallel: here the items come before --\n%s %s", args[start], program,
-		output.Escape(strings.Join(words, " ")))
+		phrase.Escape(strings.Join(words, " ")))
 }
 
 // parallelItems translates the arguments from the first ::: on.

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // Software selects a preset that installs the packages of the tasks.
@@ -34,7 +34,7 @@ func (f *Software) check(flags *pflag.FlagSet) error {
 	case flags.Changed("conda") && f.Conda == "":
 		return exit.Usagef("-conda is empty\nname a file such as environment.yml")
 	case f.Python && f.Conda != "":
-		return exit.Usagef("-python and -conda cannot be combined\nlist the Python packages under pip: in %s", output.Escape(f.Conda))
+		return exit.Usagef("-python and -conda cannot be combined\nlist the Python packages under pip: in %s", phrase.Escape(f.Conda))
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -58,9 +59,9 @@ func (f *Tasks) bind(flags *pflag.FlagSet) {
 func (f *Tasks) check(ui *output.UI, flags *pflag.FlagSet) error {
 	switch {
 	case flags.Changed("j") && (f.Jobs < 1 || f.Jobs > maxJobs):
-		return exit.Usagef("-j %d: must be 1 to %s", f.Jobs, output.Comma(maxJobs))
+		return exit.Usagef("-j %d: must be 1 to %s", f.Jobs, phrase.Comma(maxJobs))
 	case f.Cores < 1 || f.Cores > maxJobs:
-		return exit.Usagef("-cores %d: must be 1 to %s", f.Cores, output.Comma(maxJobs))
+		return exit.Usagef("-cores %d: must be 1 to %s", f.Cores, phrase.Comma(maxJobs))
 	case f.GPUs < 0:
 		return exit.Usagef("-gpus %d: must not be negative", f.GPUs)
 	}
@@ -120,12 +121,12 @@ func (f *Tasks) checkEnv(ui *output.UI) error {
 		}
 		if !assigned {
 			if _, set := os.LookupEnv(name); !set {
-				ignored.UnsetVariable.WarnOf(ui, "-env "+output.Escape(name))
+				ignored.UnsetVariable.WarnOf(ui, "-env "+phrase.Escape(name))
 			}
 			continue
 		}
 		if earlier, ok := f.Env[name]; ok && earlier != value {
-			ui.Warnf("-env sets %s more than once, and only the last value counts", output.Escape(name))
+			ui.Warnf("-env sets %s more than once, and only the last value counts", phrase.Escape(name))
 		}
 		f.Env[name] = value
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // maxNamedVariables is how many variables a warning names.
@@ -48,7 +49,7 @@ func callerEnv(wanted func(name string) bool) (map[string]string, error) {
 		}
 		if !utf8.ValidString(value) { // a job is JSON
 			return nil, exit.Usagef("cannot send the variable %s: its value is not UTF-8\nset it with -env %[1]s=VALUE",
-				output.Escape(name))
+				phrase.Escape(name))
 		}
 		env[name] = value
 	}
@@ -64,7 +65,7 @@ func (r *Request) WarnUnsent(ui *output.UI, names []string) {
 	}
 	more := ""
 	if len(names) > maxNamedVariables {
-		names, more = names[:maxNamedVariables], " and "+output.Comma(len(names)-maxNamedVariables)+" more"
+		names, more = names[:maxNamedVariables], " and "+phrase.Comma(len(names)-maxNamedVariables)+" more"
 	}
 	ui.Warnf("tasks do not get variables that you have set and that they read: %s%s\nto send your values, add -env %s",
 		strings.Join(names, ", "), more, strings.Join(names, " -env "))

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // conditionsFile in the state directory has the conditions of the finished items.
@@ -30,8 +31,8 @@ func (s State) noteChangedVariables(ui *output.UI, req *request.Request) {
 	hasFinished := s.Progress.FinishedTasks() > 0 && !req.Resume.Accept
 	if hasFinished && req.InheritsVariables() {
 		if names := c.Inherited.Changed(os.Environ(), req.Tasks.Env); len(names) > 0 {
-			ui.Notef("variables have changed since finished items ran: %s; if that changes their results, "+output.RemedyRerun+", "+
-				"and -env NAME to have -resume compare one", output.Escape(strings.Join(names, ", ")))
+			ui.Notef("variables have changed since finished items ran: %s; if that changes their results, "+phrase.RemedyRerun+", "+
+				"and -env NAME to have -resume compare one", phrase.Escape(strings.Join(names, ", ")))
 		}
 	}
 	isFirst := c.Inherited == nil || !hasFinished

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
@@ -92,7 +92,7 @@ func (e *Earlier) startSaving(ctx context.Context, s State) (stop func()) {
 				continue
 			}
 			if err := e.record.Save(ctx, s.export); err != nil && ctx.Err() == nil { // Finish tries again, and fails the command
-				e.ui.Warn(output.WithHint(err))
+				e.ui.Warn(phrase.WithHint(err))
 				return
 			}
 			saved = size
@@ -118,7 +118,7 @@ func (e *Earlier) Finish(ctx context.Context) error {
 	if left := contents.Await(graceCtx, e.ui.Counter("read %s files for the state file")); left > 0 {
 		e.ui.Warnf("the state file lacks the digests of %s, so a copy would repeat their tasks\n"+
 			"run the command again before you copy it",
-			output.Count(left, "file"))
+			phrase.Count(left, "file"))
 	}
 	if !e.hasRecordedAll || !s.Progress.IsUnchanged() || contents.HasChanged() {
 		if err := e.record.Save(context.WithoutCancel(ctx), s.export); err != nil {

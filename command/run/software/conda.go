@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // condaScript creates an environment. It copies files instead of linking them, because they are made read-only afterwards. It uses a
@@ -61,7 +61,7 @@ func Conda(file string) (*Preset, error) {
 		return nil, fmt.Errorf("%q is a directory\nname a file such as environment.yml, which `conda env export` writes", file)
 	}
 	name := filepath.Base(file)
-	p := &Preset{Installer: "micromamba", dir: filepath.Dir(file), script: fmt.Sprintf(condaScript, output.ShellQuote("./"+name))}
+	p := &Preset{Installer: "micromamba", dir: filepath.Dir(file), script: fmt.Sprintf(condaScript, phrase.ShellQuote("./"+name))}
 	text, _ := p.read(name) // addList reports the error
 	p.List = file
 	p.Locked = condaLock.MatchString(name) || strings.Contains(text, "@EXPLICIT")

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // A local package is a directory of the project that uv.lock lists. Its code travels with each run, so the setup cannot build it. It
@@ -107,7 +107,7 @@ func (p *Preset) addLocal(name, version, dir string) (branch string, err error) 
 	if !p.has(file) {
 		p.Files = append(p.Files, File{Path: file, Content: wheel})
 	}
-	return fmt.Sprintf("    (%s) echo %s\"$marker\" ;;\n", output.ShellQuote(dir), output.ShellQuote("./"+file)), err
+	return fmt.Sprintf("    (%s) echo %s\"$marker\" ;;\n", phrase.ShellQuote(dir), phrase.ShellQuote("./"+file)), err
 }
 
 // entryPoints returns the content of entry_points.txt.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -135,7 +135,7 @@ func (p *Preset) outdated(lock, file, changed string, args ...string) error {
 		return nil
 	}
 	return sheaf.Invalid.Errorf("%s is out of date: the requirement of %q in %s has changed", lock, changed, file).
-		WithHint("run: " + output.ShellJoin(append([]string{"uv", "lock"}, args...)))
+		WithHint("run: " + phrase.ShellJoin(append([]string{"uv", "lock"}, args...)))
 }
 
 func decode(text string, v any) bool { return toml.Unmarshal([]byte(text), v) == nil }

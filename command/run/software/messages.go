@@ -8,30 +8,31 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // reportPreset reports where the packages come from.
 func reportPreset(ui *output.UI, req *request.Request, p *Preset) {
-	hint := req.Software.Flag() + " installs from " + output.Escape(p.List)
+	hint := req.Software.Flag() + " installs from " + phrase.Escape(p.List)
 	if len(p.Unused) > 0 {
 		hint += " (not from " + strings.Join(p.Unused, ", ") + ")"
 	}
 	if len(p.Parents) > 0 {
-		hint += " with the settings of " + output.Escape(strings.Join(p.Parents, " and "))
+		hint += " with the settings of " + phrase.Escape(strings.Join(p.Parents, " and "))
 	}
 	for _, name := range p.Unsent {
 		ui.Warnf("%s does not send %q to the installer\nif its settings choose packages, copy them to %s",
-			req.Software.Flag(), name, cmp.Or(output.Escape(req.Software.Conda), "this directory"))
+			req.Software.Flag(), name, cmp.Or(phrase.Escape(req.Software.Conda), "this directory"))
 	}
 	if p.Stale {
-		ui.Warnf("your uv does not confirm that %s is up to date, but its versions are installed\nrun: uv lock", output.Escape(p.List))
+		ui.Warnf("your uv does not confirm that %s is up to date, but its versions are installed\nrun: uv lock", phrase.Escape(p.List))
 	}
 	if len(p.Imported) > 0 {
-		hint += "; your packages are not built, but imported from " + output.Escape(strings.Join(p.Imported, ", "))
+		hint += "; your packages are not built, but imported from " + phrase.Escape(strings.Join(p.Imported, ", "))
 	}
 	if len(p.Unbuilt) > 0 {
 		hint += "; these are only put on the import path, without their dynamic version or entry points: " +
-			output.Escape(strings.Join(p.Unbuilt, ", "))
+			phrase.Escape(strings.Join(p.Unbuilt, ", "))
 	}
 	ui.Progressf("%s", hint)
 	if req.OnCopies() {
@@ -42,7 +43,7 @@ func reportPreset(ui *output.UI, req *request.Request, p *Preset) {
 	}
 	program := filepath.ToSlash(req.Command[0])
 	if strings.Contains(program, "/") && strings.HasPrefix(filepath.Base(program), "python") {
-		ui.Warnf("%s does not see the packages of %s\nwrite python instead", output.Escape(req.Command[0]), req.Software.Flag())
+		ui.Warnf("%s does not see the packages of %s\nwrite python instead", phrase.Escape(req.Command[0]), req.Software.Flag())
 	}
 }
 
@@ -55,9 +56,9 @@ func suggestPreset(ui *output.UI, req *request.Request) {
 	_, ownPath := req.Tasks.Env["PATH"]
 	switch {
 	case !req.Remote.SharedFS:
-		ui.Notef("the active environment %s does not travel; to build it on the nodes, add %s", output.Escape(active), flag)
+		ui.Notef("the active environment %s does not travel; to build it on the nodes, add %s", phrase.Escape(active), flag)
 	case !ownPath && !req.Tasks.Forwards("PATH"):
-		ui.Notef("tasks do not use the active environment %s; add -env PATH if the nodes see it, or else %s", output.Escape(active), flag)
+		ui.Notef("tasks do not use the active environment %s; add -env PATH if the nodes see it, or else %s", phrase.Escape(active), flag)
 	}
 }
 

@@ -12,10 +12,10 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/files/userfile"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -64,7 +64,7 @@ func (p *Preset) Command(installer string, inPlace bool) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		search = "PATH=" + output.ShellQuote(dir) + ":$PATH\n"
+		search = "PATH=" + phrase.ShellQuote(dir) + ":$PATH\n"
 	} else if installer != "" {
 		p.Files = append(p.Files, File{Path: installerDir + "/" + p.Installer, From: installer})
 		search = "PATH=$PWD/" + installerDir + ":$PATH\n"
@@ -89,7 +89,7 @@ var condaVariable = regexp.MustCompile(`^(PIP_|CONDA|MAMBA)`)
 
 // Export gives the installer a variable, and the files that it names.
 func (p *Preset) Export(name, value string) error {
-	p.script = "export " + output.ShellQuote(name+"="+value) + "\n" + p.script
+	p.script = "export " + phrase.ShellQuote(name+"="+value) + "\n" + p.script
 	if err := p.addLinkedDirs(".", envvar.InstallerPaths(name, value)); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -128,7 +128,7 @@ func (p *Preset) add(name string) (added bool, err error) {
 	case !info.Mode().IsRegular():
 		return false, fmt.Errorf("%q is not a regular file", from)
 	case len(p.Files) >= jobspec.MaxFiles:
-		return false, fmt.Errorf("the installer needs more than the limit of %s files", output.Comma(jobspec.MaxFiles))
+		return false, fmt.Errorf("the installer needs more than the limit of %s files", phrase.Comma(jobspec.MaxFiles))
 	}
 	p.Files = append(p.Files, File{Path: name, From: from})
 	return true, nil

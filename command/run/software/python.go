@@ -11,7 +11,7 @@ import (
 	"unicode"
 
 	"github.com/sheaf-run/agent/command/files/userfile"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -184,7 +184,7 @@ func (p *Preset) useLock() error {
 			p.noteSource(location)
 		case strings.Contains(location, ":"): // a URL
 		case kind == "editable" || kind == "directory":
-			p.script += " --no-install-package " + output.ShellQuote(name)
+			p.script += " --no-install-package " + phrase.ShellQuote(name)
 			branch, err := p.addLocal(name, version, location)
 			if err != nil {
 				return fmt.Errorf("package %s of uv.lock: %w", name, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -53,7 +54,7 @@ func Load(ui *output.UI, req *request.Request) (*Environment, error) {
 		err = e.readFiles(req, p)
 	}
 	if err != nil {
-		return nil, exit.Usagef("%s: %s", req.Software.Flag(), output.WithHint(err))
+		return nil, exit.Usagef("%s: %s", req.Software.Flag(), phrase.WithHint(err))
 	}
 	reportPreset(ui, req, p)
 	return e, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -62,10 +63,10 @@ func findProgram(name string) *exit.Error {
 	case err == nil, errors.Is(err, exec.ErrDot):
 		return nil
 	case errors.Is(err, fs.ErrPermission):
-		code, message = NotExecutable, fmt.Sprintf("cannot run %q: it is not executable\nchmod +x %s", name, output.ShellQuote(name))
+		code, message = NotExecutable, fmt.Sprintf("cannot run %q: it is not executable\nchmod +x %s", name, phrase.ShellQuote(name))
 	case !strings.Contains(name, "/"):
 		if _, err := exec.LookPath("./" + name); err == nil || errors.Is(err, fs.ErrPermission) {
-			message += "\nfor the file in this directory, write " + output.ShellQuote("./"+name)
+			message += "\nfor the file in this directory, write " + phrase.ShellQuote("./"+name)
 		}
 	case !errors.Is(err, fs.ErrNotExist):
 		code, message = NotExecutable, fmt.Sprintf("cannot run %q: %v", name, errors.Unwrap(err))

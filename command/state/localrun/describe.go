@@ -5,16 +5,17 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Print prints the status for people.
 func (s Info) Print(ui *output.UI) {
 	ui.Printf("%s  %s\n", s.ID, s.Progress())
-	ui.Printf("command: %s\n", output.Escape(s.Command))
-	ui.Printf("started %s ago on %s, in %s\n", output.Duration(time.Since(s.Submitted)), output.Escape(s.Host), output.Escape(s.Dir))
+	ui.Printf("command: %s\n", phrase.Escape(s.Command))
+	ui.Printf("started %s ago on %s, in %s\n", output.Duration(time.Since(s.Submitted)), phrase.Escape(s.Host), phrase.Escape(s.Dir))
 	for _, failure := range s.Failures {
-		ui.Printf("failed: %s\n", output.Escape(failure))
+		ui.Printf("failed: %s\n", phrase.Escape(failure))
 	}
 	if s.Error != "" {
 		ui.Printf("error:\n%s\n", output.Indent(s.Error, "  "))
@@ -31,13 +32,13 @@ func (s Info) Progress() string {
 	p := s.Partitions
 	line := string(s.Status)
 	if p.Total > 0 {
-		line += fmt.Sprintf("  %s of %s done", output.Comma(output.Done(p)), output.Comma(p.Total))
+		line += fmt.Sprintf("  %s of %s done", phrase.Comma(output.Done(p)), phrase.Comma(p.Total))
 	}
 	if s.IsRunning() && s.Waiting != "" {
-		line += ", waiting " + output.Escape(s.Waiting)
+		line += ", waiting " + phrase.Escape(s.Waiting)
 	}
 	if p.Failed > 0 {
-		line += fmt.Sprintf(", %s failed", output.Comma(p.Failed))
+		line += fmt.Sprintf(", %s failed", phrase.Comma(p.Failed))
 	}
 	if left := output.TimeLeft(p, s.Updated.Sub(s.Submitted)); s.IsRunning() && left > 0 {
 		line += fmt.Sprintf(", about %s left", output.Duration(left))
@@ -48,7 +49,7 @@ func (s Info) Progress() string {
 // DescribeSilence says what is known of a command that has fallen silent.
 func (s Info) DescribeSilence() string {
 	text := fmt.Sprintf("its command has not reported for %s: it was killed, or %s is down", output.Duration(time.Since(s.Updated)),
-		output.Escape(s.Host))
+		phrase.Escape(s.Host))
 	if s.Continue == "" {
 		return text
 	}
@@ -56,5 +57,5 @@ func (s Info) DescribeSilence() string {
 }
 
 func (s Info) continuation() string {
-	return output.Escape("to continue, in that directory: " + s.Continue)
+	return phrase.Escape("to continue, in that directory: " + s.Continue)
 }

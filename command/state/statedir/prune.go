@@ -10,7 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/state/journal"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 const (
@@ -107,7 +107,7 @@ func (d *Dir) remindOfSize(now time.Time) {
 	}
 	_ = os.WriteFile(marker, []byte("\n"), 0o600) // otherwise the next command warns too
 	d.ui.Warnf("the states of your commands take %s in %q\nlist them with `agent state list`, and free one with `agent state remove ID`",
-		output.Bytes(bytes), filepath.Dir(runs))
+		phrase.Bytes(bytes), filepath.Dir(runs))
 }
 
 // remove deletes a directory with its lock file and its Python store, unless it is in use.

@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/command/state/stamp"
 	"github.com/sheaf-run/agent/command/state/untraced"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // comparer compares the successes of earlier runs with the present files. Its methods return why one no longer counts, or "". Those
@@ -61,7 +61,7 @@ func (c *comparer) compareCommand(s *journal.TaskRecord, t *deps.Trace) (reason 
 	h := &c.earlier.history
 	switch reason := c.compareParts(s); {
 	case c.run.opts.Rerun:
-		return output.RemedyRerunIsSet
+		return phrase.RemedyRerunIsSet
 	case c.run.opts.Accept:
 		return ""
 	case reason != "", s.Reason != "":

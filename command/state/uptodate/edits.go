@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/state/ledger"
 	"github.com/sheaf-run/agent/command/state/stamp"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // maxSavedBytes bounds the copies for one item, so that they fill no disk unasked.
@@ -153,7 +153,7 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 	if s.firstErr != nil {
 		hint := "touch those files"
 		if stamp.Contents() != nil {
-			hint = output.RemedyNoResume
+			hint = phrase.RemedyNoResume
 		}
 		warnings = s.unsaved.appendTo(warnings, "skipping the items of %s that tasks have edited, and that cannot be copied aside first\n"+
 			strings.ReplaceAll(s.firstErr.Error(), "%", "%%")+"; to repeat the items without a copy, "+hint, "file")
@@ -213,7 +213,7 @@ func (s *editSaver) saveTouched(files fileList) {
 func (s *editSaver) copyAll(files fileList) error {
 	opts := s.run.opts
 	if files.bytes > maxSavedBytes {
-		return fmt.Errorf("those of one item take %s, and the limit is 1 GiB", output.Bytes(files.bytes))
+		return fmt.Errorf("those of one item take %s, and the limit is 1 GiB", phrase.Bytes(files.bytes))
 	}
 	for _, path := range files.paths {
 		if opts.DryRun {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -41,7 +41,7 @@ func (e *examples) appendTo(messages []string, format, noun string) []string {
 	if e.count == 0 {
 		return messages
 	}
-	message, remedy, hasRemedy := strings.Cut(fmt.Sprintf(format, output.Count(e.count, noun)), "\n")
+	message, remedy, hasRemedy := strings.Cut(fmt.Sprintf(format, phrase.Count(e.count, noun)), "\n")
 	message += ": " + strings.Join(e.names, ", ")
 	if e.more {
 		message += ", …"

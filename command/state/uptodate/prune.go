@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/command/state/journal"
 	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/command/state/stamp"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // maxExistenceChecks is how many objects are checked concurrently.
@@ -120,7 +120,7 @@ func (p *pruner) keepUnconfirmed() {
 		}
 	}
 	p.names = slices.DeleteFunc(p.names, func(name string) bool { return kept[name] })
-	reason := strings.ReplaceAll(output.WithHint(cmp.Or(errs...)), "%", "%%")
+	reason := strings.ReplaceAll(phrase.WithHint(cmp.Or(errs...)), "%", "%%")
 	p.run.opts.warnAll(unconfirmed.appendTo(nil, "-prune keeps the outputs of %s that the listing lacks\n"+reason, "object"))
 }
 
@@ -140,10 +140,10 @@ func (p *pruner) remove() (kept []string) {
 	unmoved := p.setDoubtfulAside()
 	kept, err := p.run.out.remove(p.names)
 	if err != nil {
-		p.run.pruneErr = fmt.Errorf("-prune: %s", output.WithHint(err))
+		p.run.pruneErr = fmt.Errorf("-prune: %s", phrase.WithHint(err))
 	}
 	if removed := len(p.names) + len(unmoved) - len(p.doubtful) - len(kept); removed > 0 && !p.run.opts.Quiet {
-		p.run.opts.Notify("-prune removed " + output.Count(removed, "file"))
+		p.run.opts.Notify("-prune removed " + phrase.Count(removed, "file"))
 	}
 	return append(kept, unmoved...)
 }

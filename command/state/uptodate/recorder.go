@@ -13,9 +13,9 @@ import (
 	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/command/state/stamp"
 	"github.com/sheaf-run/agent/command/state/untraced"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -216,7 +216,7 @@ func (r *Recorder) checkAppends(t *deps.Trace) (reason string) {
 		isAppended := a.Use&deps.Appended != 0 && a.IsWritten() && !a.IsTemporary() && a.Stamp.Kind.IsFile()
 		if r.run.plan.Single && isAppended && r.run.paths.Scope.IsWorthWarning(a.Path) {
 			r.run.opts.Warn(fmt.Sprintf("the command appends to %q, so -resume runs it every time\n"+
-				"write a file of its own, or add -ignore %s", a.Path, output.ShellQuote(runpath.EscapeGlob(a.Path))))
+				"write a file of its own, or add -ignore %s", a.Path, phrase.ShellQuote(runpath.EscapeGlob(a.Path))))
 			return fmt.Sprintf("it appends to %q", a.Path)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/sheaf-run/agent/command/state/journal"
 	"github.com/sheaf-run/agent/command/state/stamp"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // findings is what the start of a run has to report.
@@ -87,11 +87,11 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 		missing.add(path)
 	}
 	w := missing.appendTo(f.warnings, "cannot find %s that finished tasks have added to\n"+
-		"to get their part back, "+output.RemedyNoResume+"; if it does not matter, add -ignore PATH", "file")
+		"to get their part back, "+phrase.RemedyNoResume+"; if it does not matter, add -ignore PATH", "file")
 	w = f.cannotRunAgain.appendTo(w, "cannot repeat %s that tasks deleted or emptied", "item")
-	hint := "touch these files or " + output.RemedyNoResume
+	hint := "touch these files or " + phrase.RemedyNoResume
 	if c.earlier.contents != nil {
-		hint = output.RemedyNoResume
+		hint = phrase.RemedyNoResume
 	}
 	w = f.held.appendTo(w, "not repeating %s that their tasks have already changed\nto repeat them anyway, "+hint, "item")
 	w = f.twice.appendTo(w, "repeating %s that their tasks have already changed", "item")
@@ -118,8 +118,8 @@ func (f *findings) countLine(states []State, c *comparer) string {
 	if f.run.plan.Single {
 		noun = "task"
 	}
-	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(counts[Done]), output.Count(len(states)-counts[Skipped], noun),
-		output.Comma(counts[Pending]))
+	line := fmt.Sprintf("%s of %s done, %s to run", phrase.Comma(counts[Done]), phrase.Count(len(states)-counts[Skipped], noun),
+		phrase.Comma(counts[Pending]))
 	switch {
 	case !c.earlier.history.Exists():
 		return line + ": no earlier run of this command in this directory is known"
@@ -129,7 +129,7 @@ func (f *findings) countLine(states []State, c *comparer) string {
 		return line + ": " + f.firstReason
 	case f.untracedSince != 0 && f.run.opts.Mode == Resume:
 		if other := c.fallback.LastOtherChange(); other.IsAfter(f.untracedSince) {
-			return fmt.Sprintf("%s; %q changed, but finished items have no trace: if they read it, "+output.RemedyRerun, line, other.Path)
+			return fmt.Sprintf("%s; %q changed, but finished items have no trace: if they read it, "+phrase.RemedyRerun, line, other.Path)
 		}
 	}
 	return line
@@ -169,7 +169,7 @@ func (f *findings) warnSuspects(paths []string) {
 	if shown.more && !f.run.opts.DryRun {
 		file := filepath.Join(f.run.dir, "modified")
 		if os.WriteFile(file, []byte(strings.Join(paths, "\x00")+"\x00"), 0o600) == nil {
-			format += "\nto list them: xargs -0 -n 1 echo <" + strings.ReplaceAll(output.ShellQuote(file), "%", "%%")
+			format += "\nto list them: xargs -0 -n 1 echo <" + strings.ReplaceAll(phrase.ShellQuote(file), "%", "%%")
 		}
 	}
 	f.run.opts.warnAll(shown.appendTo(nil, format, "item"))

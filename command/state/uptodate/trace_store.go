@@ -10,9 +10,9 @@ import (
 
 	"github.com/sheaf-run/agent/command/state/journal"
 	"github.com/sheaf-run/agent/command/state/stamp"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/subpath"
 )
 
@@ -206,5 +206,5 @@ func (s *traceStore) warnOverwritten() {
 		}
 	}
 	s.run.opts.warnAll(files.appendTo(nil, "several tasks have overwritten %s\n"+
-		output.RemedyOwnFile+"; if it does not matter, add -ignore PATH", "file"))
+		phrase.RemedyOwnFile+"; if it does not matter, add -ignore PATH", "file"))
 }

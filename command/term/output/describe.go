@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -55,7 +56,7 @@ func StateCounts(p sheaf.PartitionCounts) (counts []string) {
 	states := []string{"pending", "assigned", "running", "succeeded", "reused", "failed", "cancelled"}
 	for i, n := range []int{p.Pending, p.Assigned, p.Running, p.Succeeded, p.Reused, p.Failed, p.Cancelled} {
 		if n > 0 {
-			counts = append(counts, Comma(n)+" "+states[i])
+			counts = append(counts, phrase.Comma(n)+" "+states[i])
 		}
 	}
 	return counts
@@ -77,7 +78,7 @@ func NodeLabel(name string, id sheaf.NodeID) string {
 	if name == "" { // it has left
 		return fmt.Sprintf("node %.8s", id)
 	}
-	return fmt.Sprintf("node %s (%.8s)", Escape(name), id)
+	return fmt.Sprintf("node %s (%.8s)", phrase.Escape(name), id)
 }
 
 // NodeStatus returns a node's status, and why it gets no new work or less.
@@ -104,7 +105,7 @@ func Trigger(job sheaf.Standing) string {
 		return ""
 	}
 	if job.When != "" {
-		return "when " + Escape(job.When) + " is written in " + strings.Join(job.OnChange, ", ")
+		return "when " + phrase.Escape(job.When) + " is written in " + strings.Join(job.OnChange, ", ")
 	}
 	return "on change of " + strings.Join(job.OnChange, ", ")
 }

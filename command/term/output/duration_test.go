@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // TestFormats checks the table that e2e/page/tour.mjs checks for the web page.
@@ -23,7 +25,7 @@ func TestFormats(t *testing.T) {
 		}
 	}
 	for n, want := range table.Sizes {
-		if got := Bytes(n); got != want {
+		if got := phrase.Bytes(n); got != want {
 			t.Errorf("%d bytes: got %q, want %q", n, got, want)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // barePlaceholder matches the placeholders that shells leave alone.
@@ -44,7 +46,7 @@ func PosixQuote(s string) string {
 		case strings.Contains(text, "'") && !strings.ContainsAny(text, "\"$`\\!"):
 			b.WriteString(`"` + text + `"`)
 		default:
-			b.WriteString(ShellQuote(text))
+			b.WriteString(phrase.ShellQuote(text))
 		}
 		s = s[n:]
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/charmbracelet/x/ansi"
+
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // listBatch is the number of rows that a List aligns and prints together.
@@ -47,7 +49,7 @@ func (ui *UI) Table(rows [][]string) error { return new(Columns).print(ui.Stdout
 func (c *Columns) print(w io.Writer, rows [][]string) error {
 	for _, row := range rows {
 		for i, cell := range row {
-			row[i] = Escape(cell)
+			row[i] = phrase.Escape(cell)
 		}
 	}
 	_, err := io.WriteString(w, strings.Join(append(c.Align(rows), ""), "\n"))

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -124,7 +125,7 @@ func (ui *UI) Warnf(format string, args ...any) { ui.Warn(fmt.Sprintf(format, ar
 func (ui *UI) WarnEscaped(warnings ...string) {
 	for _, w := range warnings {
 		if w != "" {
-			ui.Warn(Escape(w))
+			ui.Warn(phrase.Escape(w))
 		}
 	}
 }
@@ -136,7 +137,7 @@ func (ui *UI) WarnLines(message string) {
 	}
 	lines := strings.Split(message, "\n")
 	for i, line := range lines {
-		lines[i] = Escape(line)
+		lines[i] = phrase.Escape(line)
 	}
 	ui.Warn(strings.Join(lines, "\n"))
 }
@@ -221,7 +222,7 @@ func (ui *UI) Counter(format string) func(count int) {
 	return func(count int) {
 		if now := time.Now(); now.Sub(last) >= counterInterval {
 			last = now
-			ui.Progressf(format, Comma(count))
+			ui.Progressf(format, phrase.Comma(count))
 		}
 	}
 }

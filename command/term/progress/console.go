@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -141,9 +142,9 @@ func (c *Console) eraseBar() {
 // barText returns the counts, and the time that remains at the rate so far.
 func barText(p sheaf.PartitionCounts, elapsed time.Duration) string {
 	ended := p.Succeeded + p.Failed
-	text := fmt.Sprintf("  %s of %s", output.Comma(ended+p.Reused), output.Comma(p.Total))
+	text := fmt.Sprintf("  %s of %s", phrase.Comma(ended+p.Reused), phrase.Comma(p.Total))
 	if p.Failed > 0 {
-		text += fmt.Sprintf(", %s failed", output.Comma(p.Failed))
+		text += fmt.Sprintf(", %s failed", phrase.Comma(p.Failed))
 	}
 	if left := output.TimeLeft(p, elapsed); left > 0 {
 		text += fmt.Sprintf(", about %s left", output.Duration(left))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -18,28 +19,28 @@ func regionLine(region sheaf.RunRegion, now time.Time) string {
 	if p.Pending+p.Assigned+p.Running == 0 {
 		line += output.PartitionCounts(p)
 	} else {
-		line += fmt.Sprintf("%s of %s done", output.Comma(output.Done(p)), output.Comma(p.Total))
+		line += fmt.Sprintf("%s of %s done", phrase.Comma(output.Done(p)), phrase.Comma(p.Total))
 		if n := p.Assigned + p.Running; n > 0 {
-			line += fmt.Sprintf(", %s assigned", output.Comma(n))
+			line += fmt.Sprintf(", %s assigned", phrase.Comma(n))
 		}
 		if p.Failed > 0 {
-			line += fmt.Sprintf(", %s failed", output.Comma(p.Failed))
+			line += fmt.Sprintf(", %s failed", phrase.Comma(p.Failed))
 		}
 	}
 	if region.FailedAttempts > 0 {
-		line += fmt.Sprintf(", %s (the last: %s)", output.Count(region.FailedAttempts, "failed attempt"), output.Escape(region.LastFailure))
+		line += fmt.Sprintf(", %s (the last: %s)", phrase.Count(region.FailedAttempts, "failed attempt"), phrase.Escape(region.LastFailure))
 	}
 	switch {
 	case region.SilentSince != nil:
 		line += ", silent for " + output.Duration(now.Sub(*region.SilentSince).Round(time.Second))
 	case region.Slots > 0:
-		line += ", capacity for " + output.Comma(region.Slots)
+		line += ", capacity for " + phrase.Comma(region.Slots)
 	}
 	if region.GivenUp {
 		line += ", given up"
 	}
 	if region.Problem != "" {
-		line += ": " + output.Escape(region.Problem)
+		line += ": " + phrase.Escape(region.Problem)
 	}
 	return line
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -48,7 +49,7 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 		elapsed = " in " + output.Duration(s.Ended.Sub(*cmp.Or(s.Started, &s.Submitted)))
 	}
 	if reason != "" {
-		reason = " (" + output.Escape(reason) + ")"
+		reason = " (" + phrase.Escape(reason) + ")"
 	}
 	fmt.Fprintf(w, "%s %s%s: %s%s\n", s.ID, ui.Color(w, string(s.Status), style), elapsed, output.PartitionCounts(s.Partitions), reason)
 	if s.Error != "" {
@@ -63,7 +64,7 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 	printEach(w, "cid:", s.PublishedCID)
 	printEach(w, "warning:", s.Warnings...)
 	if s.Unreached > 0 {
-		fmt.Fprintf(w, "warning: the result is incomplete: %s lost or on nodes that are down\n", output.Count(s.Unreached, "output"))
+		fmt.Fprintf(w, "warning: the result is incomplete: %s lost or on nodes that are down\n", phrase.Count(s.Unreached, "output"))
 		fmt.Fprintf(w, "  start those nodes, or make the outputs again: agent job retry -lost %s\n", cmp.Or(runArgs, string(s.ID)))
 	}
 	PrintLogGaps(w, s)
@@ -96,7 +97,7 @@ func hintRemedies(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 		start := "agent standing start " + strings.Replace(runArgs, string(s.ID), s.Name, 1)
 		for _, p := range s.Parameters {
 			value, _ := s.Params.Get(p.Name)
-			start += " -param " + output.ShellQuote(p.Name+"="+value)
+			start += " -param " + phrase.ShellQuote(p.Name+"="+value)
 		}
 		ui.Hintf("if the data or the job have changed since, a retry does not see that; start a new run: %s", start)
 	case len(s.Failures) > 0 && !mayRetry:
@@ -149,7 +150,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string, nodeLabel fu
 	}
 	if s.Unreached > 0 && s.Status == sheaf.RunRunning { // during the merge, s.Waiting reports them
 		ui.Printf("%s on nodes that are down: the run waits for them before it merges, or makes them again\n",
-			output.Count(s.Unreached, "output"))
+			phrase.Count(s.Unreached, "output"))
 	}
 	printUsage(w, s)
 	printTotals(w, s.RunStub)
@@ -157,7 +158,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string, nodeLabel fu
 	printFailures(ui, w, s)
 	u := s.Usage
 	if u != nil && u.Killed > 0 && u.MaxMemory > u.Memory {
-		ui.Printf("%s killed for memory will get more when the others have ended\n", output.Count(u.Killed, "partition"))
+		ui.Printf("%s killed for memory will get more when the others have ended\n", phrase.Count(u.Killed, "partition"))
 	}
 	printEach(w, "warning:", s.Warnings...)
 }
@@ -166,7 +167,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string, nodeLabel fu
 func printEach(w io.Writer, label string, values ...string) {
 	for _, v := range values {
 		if v != "" {
-			fmt.Fprintln(w, label, output.Escape(v))
+			fmt.Fprintln(w, label, phrase.Escape(v))
 		}
 	}
 }
@@ -179,7 +180,7 @@ func FormatParameters(list []sheaf.JobParameter) string {
 			values = append(values, sheaf.NamedValue{Name: p.Name, Value: *p.Value})
 		}
 	}
-	return output.Escape(values.String())
+	return phrase.Escape(values.String())
 }
 
 // printFailures prints the groups of failures, each with its items and the stderr of one partition.
@@ -187,13 +188,13 @@ func printFailures(ui *output.UI, w io.Writer, s sheaf.RunSummary) {
 	for _, g := range s.Failures {
 		row := ""
 		if g.Row != nil {
-			row = " (" + ellipsis.Shorten(output.Escape(g.Row.String()), output.MaxRowBytes) + ")"
+			row = " (" + ellipsis.Shorten(phrase.Escape(g.Row.String()), output.MaxRowBytes) + ")"
 			if g.Count > 1 {
 				row = " (the first: " + row[2:]
 			}
 		}
 		partitions := ellipsis.Shorten(g.Partitions.String(), maxRangesBytes)
-		fmt.Fprintf(w, "  %s × partition %s%s: %s\n", output.Comma(g.Count), partitions, row, output.Escape(ui.NameFlags(g.Message)))
+		fmt.Fprintf(w, "  %s × partition %s%s: %s\n", phrase.Comma(g.Count), partitions, row, phrase.Escape(ui.NameFlags(g.Message)))
 		if len(g.Inputs) > 0 {
 			fmt.Fprintln(w, "    input:", failedInputs(g))
 		}
@@ -211,9 +212,9 @@ func printFailures(ui *output.UI, w io.Writer, s sheaf.RunSummary) {
 func failedInputs(g sheaf.ErrorGroup) string {
 	var names []string
 	for _, in := range g.Inputs {
-		name := output.Escape(strings.TrimPrefix(in.Path, "/"))
+		name := phrase.Escape(strings.TrimPrefix(in.Path, "/"))
 		if in.More > 0 {
-			name += fmt.Sprintf(" (and %s more)", output.Comma(in.More))
+			name += fmt.Sprintf(" (and %s more)", phrase.Comma(in.More))
 		}
 		names = append(names, name)
 	}
@@ -258,7 +259,7 @@ func PrintLogGaps(w io.Writer, s sheaf.RunSummary) {
 			noun = "partitions"
 		}
 		warning := fmt.Sprintf("%s bytes are missing in the %s of %s %s: the output exceeded the limit",
-			output.Comma(g.Missing), g.Log, noun, ellipsis.Shorten(g.Partitions.String(), maxRangesBytes))
+			phrase.Comma(g.Missing), g.Log, noun, ellipsis.Shorten(g.Partitions.String(), maxRangesBytes))
 		if g.Log == "stdout" {
 			warning += "; write large data to an output instead"
 		}

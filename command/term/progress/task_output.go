@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -129,7 +130,7 @@ func (s *taskStream) write(data []byte, more bool) error {
 	}
 	var lines strings.Builder
 	for line := range strings.Lines(string(data)) {
-		lines.WriteString(output.Escape(strings.TrimSuffix(line, "\n")) + "\n")
+		lines.WriteString(phrase.Escape(strings.TrimSuffix(line, "\n")) + "\n")
 	}
 	if lines.Len() == 0 {
 		return nil

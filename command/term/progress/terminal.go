@@ -15,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -134,7 +135,7 @@ func Lines(ui *output.UI, s sheaf.RunSummary, width int, now time.Time) []string
 		add("  " + line)
 	}
 	if len(s.Waiting) > 0 {
-		add("  waiting: " + output.Escape(s.Waiting[0]))
+		add("  waiting: " + phrase.Escape(s.Waiting[0]))
 	}
 	for _, p := range s.Slowest {
 		if p.Started != nil && now.Sub(*p.Started) >= slowThreshold {
@@ -150,7 +151,7 @@ func barLine(ui *output.UI, s sheaf.RunSummary, width int) string {
 	if p.Total == 0 {
 		return output.Truncate(strings.TrimSpace(fmt.Sprintf("%s  %s", s.ID, s.Status)), width)
 	}
-	count := fmt.Sprintf("  %s of %s", output.Comma(output.Done(p)+p.Failed), output.Comma(p.Total))
+	count := fmt.Sprintf("  %s of %s", phrase.Comma(output.Done(p)+p.Failed), phrase.Comma(p.Total))
 	if s.Status != sheaf.RunRunning {
 		count += "  " + string(s.Status)
 	}

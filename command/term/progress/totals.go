@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -16,9 +17,9 @@ func printTotals(w io.Writer, run sheaf.RunStub) {
 	if u == nil || u.Attempts+u.Lost+u.Stopped == 0 {
 		return
 	}
-	attempts := output.Count(u.Attempts, "attempt")
+	attempts := phrase.Count(u.Attempts, "attempt")
 	if u.Preempted > 0 {
-		attempts += " (" + output.Comma(u.Preempted) + " preempted)"
+		attempts += " (" + phrase.Comma(u.Preempted) + " preempted)"
 	}
 	line := fmt.Sprintf("%s, CPU time %s, reserved %s core-hours, %s GiB-hours", attempts,
 		output.Duration(time.Duration(u.CPUMs)*time.Millisecond), output.Hours(u.CoreHours()), output.Hours(u.GiBHours()))
@@ -26,13 +27,13 @@ func printTotals(w io.Writer, run sheaf.RunStub) {
 		line += ", " + output.Hours(u.DeviceHours()) + " device-hours"
 	}
 	if u.StoredBytes > 0 {
-		line += ", stored " + output.Bytes(u.StoredBytes)
+		line += ", stored " + phrase.Bytes(u.StoredBytes)
 	}
 	if u.Stopped > 0 {
-		line += "; with " + output.Count(u.Stopped, "stopped attempt")
+		line += "; with " + phrase.Count(u.Stopped, "stopped attempt")
 	}
 	if u.Lost > 0 {
-		line += "; without " + output.Count(u.Lost, "lost attempt")
+		line += "; without " + phrase.Count(u.Lost, "lost attempt")
 	}
 	printEach(w, "total:", line)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -39,7 +40,7 @@ func highestPeak(s sheaf.RunSummary) (peak int64) {
 func printUsage(w io.Writer, s sheaf.RunSummary) {
 	u, peak := s.Usage, highestPeak(s)
 	if u == nil && peak > 0 {
-		fmt.Fprintln(w, "used: peak memory", output.Bytes(peak))
+		fmt.Fprintln(w, "used: peak memory", phrase.Bytes(peak))
 	}
 	if u == nil || peak == 0 && u.CPUMs == 0 {
 		return
@@ -51,9 +52,9 @@ func printUsage(w io.Writer, s sheaf.RunSummary) {
 			by = "the highest of any attempt"
 		}
 		if u.Memory > 0 {
-			limit = " of " + output.Bytes(int64(u.Memory))
+			limit = " of " + phrase.Bytes(int64(u.Memory))
 		}
-		parts = append(parts, fmt.Sprintf("peak memory %s%s (%s)", output.Bytes(peak), limit, by))
+		parts = append(parts, fmt.Sprintf("peak memory %s%s (%s)", phrase.Bytes(peak), limit, by))
 	}
 	cpu := "CPU time " + output.Duration(time.Duration(u.CPUMs)*time.Millisecond)
 	if u.DurationMs > 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -110,7 +111,7 @@ func progressLine(s sheaf.RunSummary) string {
 	p := s.Partitions
 	line := output.RunStatus(s.RunStub)
 	if p.Total > 0 { // failed partitions count as done here, because the line also names them; scripts wait for this number
-		line += fmt.Sprintf("  %s of %s done", output.Comma(output.Done(p)+p.Failed), output.Comma(p.Total))
+		line += fmt.Sprintf("  %s of %s done", phrase.Comma(output.Done(p)+p.Failed), phrase.Comma(p.Total))
 	}
 	for _, count := range notableCounts(p) {
 		line += ", " + count
@@ -123,7 +124,7 @@ func progressLine(s sheaf.RunSummary) string {
 			line += "  " + eta
 		}
 		if len(s.Waiting) > 0 && p.Running == 0 {
-			line += "  waiting: " + output.Escape(s.Waiting[0])
+			line += "  waiting: " + phrase.Escape(s.Waiting[0])
 		}
 	}
 	return line
@@ -155,7 +156,7 @@ func ratesLine(s sheaf.RunSummary) string {
 	if s.Rate > 0 {
 		parts = append(parts, fmt.Sprintf("%.1f partitions/s", s.Rate))
 		if perSecond := s.Rate * float64(s.Bytes) / float64(max(s.Partitions.Total, 1)); perSecond >= 1 {
-			parts = append(parts, output.Bytes(perSecond)+"/s")
+			parts = append(parts, phrase.Bytes(perSecond)+"/s")
 		}
 	}
 	if eta := formatETA(s); eta != "" {

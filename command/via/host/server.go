@@ -13,8 +13,8 @@ import (
 
 	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // server serves one mirror.
@@ -58,7 +58,7 @@ func (s server) serveCall(ctx context.Context, conn *yamux.Stream) {
 	if mirror.IsFull(err) {
 		err = exit.Errorf(exit.Failure, "%v\n%s", err, fullHint)
 	}
-	if err != nil && stream.Encode(status{exit.Code(err), output.WithHint(err)}) != nil {
+	if err != nil && stream.Encode(status{exit.Code(err), phrase.WithHint(err)}) != nil {
 		return
 	}
 	if stream.Flush() == nil {

@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 )
 
 // maxKept bounds the paths of AddKept.
@@ -14,9 +14,9 @@ const maxKept = 10_000
 // Notes collects the changes of tasks that have not come back as they were.
 type Notes struct {
 	// HardLinks and Special have the hard links, and the FIFOs and sockets, that tasks have made.
-	HardLinks, Special output.Examples
+	HardLinks, Special phrase.Examples
 
-	dropped, merged, unseen, rewritten, restored, unlinked output.Examples
+	dropped, merged, unseen, rewritten, restored, unlinked phrase.Examples
 	kept                                                   map[string]bool
 }
 
@@ -31,7 +31,7 @@ func (n *Notes) AddKept(p string) {
 func (r *Receiver) Warnings() []string {
 	n := &r.Notes
 	list := n.merged.AppendTo(nil, "several tasks returned the same content for %s, and you have it once\n"+
-		"no task sees what another one appends: "+output.RemedyPrintOrWrite+" for each item")
+		"no task sees what another one appends: "+phrase.RemedyPrintOrWrite+" for each item")
 	list = n.unseen.AppendTo(list, "tasks did not see %s, and returned the content that you already have\n"+
 		"if they append to these files, send them with -with PATH")
 	list = n.rewritten.AppendTo(list, "tasks did not see their earlier results, and wrote them anew: %s; to continue, add -with PATH")
@@ -40,12 +40,12 @@ func (r *Receiver) Warnings() []string {
 	list = n.restored.AppendTo(list, "tasks returned files that you have deleted or renamed since the submission: %s")
 	list = n.Special.AppendTo(list, "sockets and pipes that tasks created do not come back: %s")
 	list = n.dropped.AppendTo(list, "what tasks wrote to %s did not come back, because they did not see these directories")
-	var kept output.Examples
+	var kept phrase.Examples
 	for _, p := range slices.Sorted(maps.Keys(n.kept)) {
 		if info, err := os.Stat(r.tree.Local(p)); err != nil || !info.IsDir() { // another task may have returned files there
 			kept.Add(p)
 		}
 	}
 	return kept.AppendTo(list, "what a worker wrote before it was ready does not come back, such as %s\n"+
-		output.RemedyWriteToOut)
+		phrase.RemedyWriteToOut)
 }

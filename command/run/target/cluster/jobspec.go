@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -164,7 +164,7 @@ func (t *Target) openPipelineState() *statedir.Dir {
 	file := t.req.Jobspec.File
 	state, err := statedir.Open("remote pipeline", filepath.Clean(file))
 	if err != nil {
-		t.env.UI.Warnf("other runs of %s may be under way, and change what this one does: %v", output.Escape(file), err)
+		t.env.UI.Warnf("other runs of %s may be under way, and change what this one does: %v", phrase.Escape(file), err)
 		return nil
 	}
 	return state

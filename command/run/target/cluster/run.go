@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -240,7 +241,7 @@ func (r *run) explainWaiting(ctx context.Context, id string) {
 		}
 		isAboutToStart := s.Partitions.Assigned > 0
 		if err == nil && len(s.Waiting) > 0 && !isAboutToStart {
-			r.ui.Hintf("waiting: %s", output.Escape(strings.Join(s.Waiting, "; ")))
+			r.ui.Hintf("waiting: %s", phrase.Escape(strings.Join(s.Waiting, "; ")))
 			return
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/delivery"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -140,7 +141,7 @@ func (t *Transport) upload(ctx context.Context, tree *project.Tree, generated []
 func NewKeeper(ctx context.Context, ui *output.UI, client *api.Client) *upload.Keeper {
 	return upload.NewKeeper(ctx, client, func(err error) {
 		ui.Warnf("a node with uploaded files is lost, and they cannot be sent again: %s\n"+
-			"tasks that need them fail unless it returns; then repeat the command", output.Escape(err.Error()))
+			"tasks that need them fail unless it returns; then repeat the command", phrase.Escape(err.Error()))
 	})
 }
 
@@ -178,7 +179,7 @@ func (t *Transport) Deliver(ctx context.Context, id sheaf.RunID, job *sheaf.Job)
 		paths := t.receiver.layout
 		var err error
 		if t.direct, d, err = offerBucket(ctx, t.in, id, paths.tree.Name(paths.remoteOut)+"/"); err != nil {
-			t.ui.Warnf("-direct has no effect, so the outputs pass through this machine: %s", output.WithHint(err))
+			t.ui.Warnf("-direct has no effect, so the outputs pass through this machine: %s", phrase.WithHint(err))
 		}
 	}
 	workload.SetMeta(job, delivery.Meta, d.String())
@@ -234,7 +235,7 @@ func (t *Transport) Close() {
 	if t.reporter != nil {
 		placed := t.reporter.close()
 		if err := t.direct.close(t.client, placed); err != nil {
-			t.ui.Warnf("incomplete uploads may remain in the bucket: %s", output.WithHint(err))
+			t.ui.Warnf("incomplete uploads may remain in the bucket: %s", phrase.WithHint(err))
 		}
 	}
 	t.keeper.Close()

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -45,5 +46,5 @@ func (r *receiver) finish(ui *output.UI) {
 		count += n
 	}
 	ui.Warnf("deletions do not come back: tasks deleted %s that you still have, such as %q",
-		output.Count(max(count, 1), "file"), r.oneDelete)
+		phrase.Count(max(count, 1), "file"), r.oneDelete)
 }

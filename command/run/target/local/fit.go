@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/plan"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -20,7 +20,7 @@ func checkFit(ctx context.Context, client *api.Client, req *request.Request, job
 	if cores := localagent.Cores(); f.Jobs == 0 && f.Cores > cores {
 		return exit.Errorf(exit.Unplaced, "-cores %d: you may use only %s of this machine\nlower -cores, or add -j 1 to run anyway",
 
-			f.Cores, output.Count(cores, "core"))
+			f.Cores, phrase.Count(cores, "core"))
 	}
 	probe := *job // without the rows, which may be many
 	probe.Count, probe.Split, probe.Inputs = 1, nil, nil
@@ -43,7 +43,7 @@ func checkFit(ctx context.Context, client *api.Client, req *request.Request, job
 	}
 	message := "this machine cannot run a task with " + strings.Join(requests, " and ")
 	for _, reason := range placement.Obstacles {
-		message += "\n  " + output.Escape(reason.What)
+		message += "\n  " + phrase.Escape(reason.What)
 	}
 	return &exit.Error{Code: exit.Unplaced, Msg: message}
 }

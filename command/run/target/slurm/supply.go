@@ -24,6 +24,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -220,7 +221,7 @@ func (s *supplier) serve(ctx context.Context, a *localagent.Agent, listener net.
 			}
 		}}
 	if err := loop.Run(launching); err != nil {
-		return exit.Errorf(exit.Unplaced, "-on slurm: %s", output.Escape(err.Error()))
+		return exit.Errorf(exit.Unplaced, "-on slurm: %s", phrase.Escape(err.Error()))
 	}
 	return context.Cause(launching)
 }
@@ -241,7 +242,7 @@ func (s *supplier) Start(ctx context.Context) (string, error) {
 		s.submitted.Add(1)
 	} else if errors.Is(err, launch.ErrAllocationEnded) {
 		s.fail(exit.Errorf(exit.Unplaced, "-on slurm: Slurm job %s, in which this command runs, has ended\n"+
-			"start another one, or unset SLURM_JOB_ID to submit jobs", output.Escape(s.srun.Allocation.ID)))
+			"start another one, or unset SLURM_JOB_ID to submit jobs", phrase.Escape(s.srun.Allocation.ID)))
 	}
 	return id, err
 }
@@ -258,7 +259,7 @@ func (s *supplier) Cancel(ctx context.Context, id string) error {
 
 // observe reports an event, and returns an error if it ends the run. Once a node has joined, single failures are retried.
 func (s *supplier) observe(e launch.Event) error {
-	message := output.Escape(e.Message)
+	message := phrase.Escape(e.Message)
 	if e.Launch != "" {
 		message = fmt.Sprintf("job %s: %s", e.Launch, message)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/target/temporary"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -59,7 +60,7 @@ func Kind(flags *pflag.FlagSet) target.Kind {
 func newTarget(env target.Env, req *request.Request, hosts string, binaries []string, hostCache string) (target.Target, error) {
 	s := &supplier{ui: env.UI, req: req, hostCache: hostCache, hosts: strings.Split(hosts, ",")}
 	if err := sheaf.CheckSSHHosts(s.hosts); err != nil {
-		return nil, exit.Usagef("-on %q: %s", "ssh:"+hosts, output.WithHint(err))
+		return nil, exit.Usagef("-on %q: %s", "ssh:"+hosts, phrase.WithHint(err))
 	}
 	var err error
 	if s.connector.Binaries, err = launch.OpenBinaries(binaries); err != nil {
@@ -111,9 +112,9 @@ func (s *supplier) supply(ctx context.Context, a *localagent.Agent, _ []*sheaf.J
 			switch {
 			case ctx.Err() != nil:
 			case left.Add(-1) > 0:
-				s.ui.Warnf("lost host %s, whose tasks continue on the others: %v", output.Escape(s.hosts[i]), lost)
+				s.ui.Warnf("lost host %s, whose tasks continue on the others: %v", phrase.Escape(s.hosts[i]), lost)
 			default:
-				err = exit.Errorf(exit.Failure, "lost host %s, and no other is left: %v", output.Escape(s.hosts[i]), lost)
+				err = exit.Errorf(exit.Failure, "lost host %s, and no other is left: %v", phrase.Escape(s.hosts[i]), lost)
 			}
 		})
 	}
@@ -137,7 +138,7 @@ func (s *supplier) connectAll(ctx context.Context) ([]*launch.Connection, error)
 	for i, host := range s.hosts {
 		group.Go(func() (err error) {
 			if conns[i], err = s.connect(ctx, host, true); err != nil {
-				return exit.Errorf(exit.Failure, "cannot use host %s: %v", output.Escape(host), err)
+				return exit.Errorf(exit.Failure, "cannot use host %s: %v", phrase.Escape(host), err)
 			}
 			return nil
 		})
@@ -206,7 +207,7 @@ func (s *supplier) warnBroken(host string) {
 	} else if s.req.Failure.Checkpoint {
 		loss = "start again without what they have added to their checkpoints, which are saved only when a task exits"
 	}
-	s.ui.Warnf("the connection to %s broke: the tasks that ran there %s", output.Escape(host), loss)
+	s.ui.Warnf("the connection to %s broke: the tasks that ran there %s", phrase.Escape(host), loss)
 }
 
 func exitReason(conn *launch.Connection) error {

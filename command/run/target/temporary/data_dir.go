@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/state/statedir"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -21,7 +21,7 @@ func (c *Cluster) KeepResults(jobspec, kind string) {
 	c.state, err = statedir.OpenPipeline(jobspec, kind)
 	c.isKept = err == nil
 	if !c.isKept {
-		c.env.UI.Warnf("this run reuses and keeps no results: %s", output.WithHint(err))
+		c.env.UI.Warnf("this run reuses and keeps no results: %s", phrase.WithHint(err))
 		return
 	}
 	c.state.Describe(c.env.UI, statedir.Description{Command: jobspec + " -on " + kind, IsLasting: true})
