@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/job/localstatus"
 	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -109,7 +110,7 @@ func printLocalStatus(ctx context.Context, ui *output.UI, r *localrun.Record, wa
 		if err := watchLocalRun(ctx, ui, r); err != nil {
 			return err
 		}
-		outcome = r.Outcome()
+		outcome = localstatus.Outcome(r.Info)
 	}
 	if brief {
 		status := r.Status
@@ -121,7 +122,7 @@ func printLocalStatus(ctx context.Context, ui *output.UI, r *localrun.Record, wa
 	}
 	ok, err := ui.Encode(r, string(r.ID))
 	if !ok {
-		r.Print(ui)
+		localstatus.Print(ui, r.Info)
 	}
 	return errors.Join(err, outcome)
 }
@@ -132,7 +133,7 @@ func watchLocalRun(ctx context.Context, ui *output.UI, r *localrun.Record) error
 	return r.Await(ctx, func() error {
 		if r.IsRunning() && r.Partitions != shown && !ui.Structured() {
 			shown = r.Partitions
-			ui.Hintf("%s  %s  %s", time.Now().Format(time.TimeOnly), r.ID, r.Progress())
+			ui.Hintf("%s  %s  %s", time.Now().Format(time.TimeOnly), r.ID, localstatus.Progress(r.Info))
 		}
 		return nil
 	})
@@ -148,7 +149,7 @@ func stopLocalRun(ctx context.Context, ui *output.UI, r *localrun.Record) error 
 	if err := r.Await(ctx, nil); err != nil {
 		return err
 	}
-	return ui.Resultf(r, string(r.ID), "%s  %s", r.ID, r.Progress())
+	return ui.Resultf(r, string(r.ID), "%s  %s", r.ID, localstatus.Progress(r.Info))
 }
 
 // listLocalRuns is `job list` without an agent.
@@ -263,7 +264,7 @@ func attach(ctx context.Context, ui *output.UI, r *localrun.Record) error {
 		return err
 	}
 	if r.Status == localrun.Silent {
-		return exit.Errorf(exit.Failure, "%s, started in %s: %s", r.ID, phrase.Escape(r.Dir), r.DescribeSilence())
+		return exit.Errorf(exit.Failure, "%s, started in %s: %s", r.ID, phrase.Escape(r.Dir), localstatus.DescribeSilence(r.Info))
 	}
-	return r.Outcome()
+	return localstatus.Outcome(r.Info)
 }

@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 
+	"github.com/sheaf-run/agent/command/job/localstatus"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/state/localrun"
@@ -26,7 +27,7 @@ func withStatus(ctx context.Context, env target.Env, req *request.Request, run f
 	}
 	path := localrun.TakeRecord()
 	if req.Background && path == "" {
-		return localrun.Detach(ctx, env.UI, req.MayReadStdin())
+		return localstatus.Detach(ctx, env.UI, req.MayReadStdin())
 	}
 	isDetached := path != "" // also on the host of -via
 	if !isDetached {
@@ -42,7 +43,7 @@ func withStatus(ctx context.Context, env target.Env, req *request.Request, run f
 	info := localrun.Info{Command: ellipsis.Shorten(command, maxCommandBytes), Detached: isDetached, OnCluster: req.On.Standing}
 	env.Status = localrun.Start(path, info, interrupt)
 	err := run(ctx, env)
-	defer env.Status.Finish(err)
+	defer env.Status.Finish(localstatus.Failure(err))
 	if req.Background { // `agent job attach` stops reading at the last status
 		return printNow(env.UI, err)
 	}

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -39,7 +37,7 @@ func CheckResultDir(dir string, layout result.Layout) error {
 
 // CheckJobResult checks dir before a run starts, so that its result is not lost at the end. A local run also writes the outputs of failed
 // attempts there.
-func CheckJobResult(ui *output.UI, job *sheaf.Job, dir string, flat, local bool) error {
+func CheckJobResult(job *sheaf.Job, dir string, flat, local bool, warn func(...string)) error {
 	if err := CheckResultDir(dir, ResultLayout(job, flat)); err != nil {
 		return err
 	}
@@ -51,7 +49,7 @@ func CheckJobResult(ui *output.UI, job *sheaf.Job, dir string, flat, local bool)
 	if err := checkInputInResult(job, dir); err != nil {
 		return err
 	}
-	return checkResultAsInput(ui, job, dir)
+	return checkResultAsInput(job, dir, warn)
 }
 
 // inputRule returns the rule that selects a job's input files, or nil if every task sees all of them.
@@ -97,7 +95,7 @@ func checkInputInResult(job *sheaf.Job, dir string) error {
 			return err
 		}
 		if file != "" {
-			return exit.Usagef("the job would replace its own input: %q of input %q is part of the earlier result in %q\n"+
+			return sheaf.Invalid.Errorf("the job would replace its own input: %q of input %q is part of the earlier result in %q\n"+
 				"name another folder with -o", file, in.Name, dir)
 		}
 	}
@@ -105,7 +103,7 @@ func checkInputInResult(job *sheaf.Job, dir string) error {
 }
 
 // checkResultAsInput rejects a job whose split would read the earlier result in dir as data. It warns if tasks can see that result.
-func checkResultAsInput(ui *output.UI, job *sheaf.Job, dir string) error {
+func checkResultAsInput(job *sheaf.Job, dir string, warn func(...string)) error {
 	abs, err := hostpath.Abs(dir)
 	if err != nil {
 		return err
@@ -123,10 +121,10 @@ func checkResultAsInput(ui *output.UI, job *sheaf.Job, dir string) error {
 			return err
 		case file == "":
 		case whole:
-			ui.Warnf("%q is within input %q: tasks see the earlier result there; name a folder outside of the input with -o",
-				dir, in.Name)
+			warn(fmt.Sprintf("%q is within input %q: tasks see the earlier result there; name a folder outside of the input with -o",
+				dir, in.Name))
 		default:
-			return exit.Usagef("the job would read its earlier result as input: %q is within input %q, and the glob matches it\n"+
+			return sheaf.Invalid.Errorf("the job would read its earlier result as input: %q is within input %q, and the glob matches it\n"+
 				"name a folder outside of the input with -o and remove the earlier result, or narrow the glob", file, in.Name)
 		}
 	}
@@ -144,7 +142,7 @@ func CheckResultBucket(job *sheaf.Job, result s3.Location) error {
 		_, isWithin := result.Cut(input.Dir())
 		name, hasResult := input.Dir().Cut(result)
 		if isWithin || hasResult && (rule == nil || in.Broadcast || rule.Descend(path.Join(in.Mount, name))) {
-			return exit.Usagef("job %q would read its results as input: %s overlaps with input %q\n"+
+			return sheaf.Invalid.Errorf("job %q would read its results as input: %s overlaps with input %q\n"+
 				"name a prefix outside of the input with -o, or narrow the glob", job.Name, result, in.Name)
 		}
 	}
@@ -166,7 +164,7 @@ func FilesUnder(root, dir string) (files []string) {
 }
 
 // WarnPublishedInput warns if tasks see what their job has published. A split skips it, except within a matched directory.
-func WarnPublishedInput(ui *output.UI, job *sheaf.Job) {
+func WarnPublishedInput(job *sheaf.Job, warn func(...string)) {
 	if job.Publish == nil {
 		return
 	}
@@ -177,8 +175,8 @@ func WarnPublishedInput(ui *output.UI, job *sheaf.Job) {
 			continue
 		}
 		if rule == nil || in.Broadcast || rule.Encloses(treePath) {
-			ui.Warnf("publish.to is within input %q: tasks see the results of earlier runs in %s; publish outside of the input",
-				in.Name, treePath)
+			warn(fmt.Sprintf("publish.to is within input %q: tasks see the results of earlier runs in %s; publish outside of the input",
+				in.Name, treePath))
 		}
 	}
 }
@@ -193,7 +191,7 @@ func IsURL(dir string) bool { return urlPrefix.MatchString(dir) }
 func CheckSchemes(values ...string) error {
 	for _, value := range values {
 		if foreign, ok := schemes.LookupForeign(value); ok {
-			return exit.Usagef("%q %s\n%s", value, foreign.Problem, foreign.Hint)
+			return sheaf.Invalid.Errorf("%q %s\n%s", value, foreign.Problem, foreign.Hint)
 		}
 	}
 	return nil
@@ -205,7 +203,7 @@ func CheckWritable(dir string) error {
 		return err
 	}
 	if IsURL(dir) {
-		return exit.Usagef("-o %q: this command cannot write to a URL\n"+
+		return sheaf.Invalid.Errorf("-o %q: this command cannot write to a URL\n"+
 			"name a directory; for a bucket, use `agent run`, or a publish block in the jobspec", dir)
 	}
 	for ancestor := filepath.Clean(dir); ; ancestor = filepath.Dir(ancestor) {
@@ -216,11 +214,11 @@ func CheckWritable(dir string) error {
 		case errors.Is(err, syscall.ENOTDIR):
 			continue
 		case err != nil:
-			return exit.Usagef("write the result to %q: %v", dir, err)
+			return sheaf.Invalid.Errorf("write the result to %q: %v", dir, err)
 		case !info.IsDir():
-			return exit.Usagef("write the result to %q: %s is not a folder\nname a folder with -o; it need not exist", dir, ancestor)
+			return sheaf.Invalid.Errorf("write the result to %q: %s is not a folder\nname a folder with -o; it need not exist", dir, ancestor)
 		case !IsWritable(ancestor):
-			return exit.Usagef("write the result to %q: no permission to write to %s\nname another folder with -o", dir, ancestor)
+			return sheaf.Invalid.Errorf("write the result to %q: no permission to write to %s\nname another folder with -o", dir, ancestor)
 		}
 		return nil
 	}

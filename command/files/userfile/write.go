@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // headBytes is how much of a file is needed to recognize its kind, even if it is compressed.
@@ -30,7 +30,7 @@ func Replace(name string, mode fs.FileMode, kind string, recognize func(head []b
 	}
 	f, err := os.CreateTemp(dir, ".sheaf-*")
 	if err != nil {
-		return exit.Usagef("write the %s to %q: %v", kind, name, errors.Unwrap(err))
+		return sheaf.Invalid.Errorf("write the %s to %q: %v", kind, name, errors.Unwrap(err))
 	}
 	defer func() { // after the rename, both fail harmlessly
 		_ = f.Close()
@@ -65,9 +65,9 @@ func replaceable(name, kind string, recognize func(head []byte) bool) (target st
 	case errors.Is(err, fs.ErrNotExist):
 		return name, nil
 	case err != nil:
-		return "", exit.Usagef("write the %s: %v", kind, err)
+		return "", sheaf.Invalid.Errorf("write the %s: %v", kind, err)
 	case info.IsDir():
-		return "", exit.Usagef("write the %s to %q: it is a folder\nname a file", kind, name)
+		return "", sheaf.Invalid.Errorf("write the %s to %q: it is a folder\nname a file", kind, name)
 	case !info.Mode().IsRegular():
 		return "", nil
 	}
@@ -76,10 +76,10 @@ func replaceable(name, kind string, recognize func(head []byte) bool) (target st
 		target, err = filepath.EvalSymlinks(name)
 	}
 	if err != nil {
-		return "", exit.Usagef("write the %s: %v", kind, err)
+		return "", sheaf.Invalid.Errorf("write the %s: %v", kind, err)
 	}
 	if len(head) > 0 && !recognize(head) {
-		return "", exit.Usagef("write the %s to %q: the file exists, and is not a %s\nname another file, or remove it first",
+		return "", sheaf.Invalid.Errorf("write the %s to %q: the file exists, and is not a %s\nname another file, or remove it first",
 			kind, name, kind)
 	}
 	return target, nil
@@ -129,10 +129,10 @@ func Rewrite(name string, content []byte) (err error) {
 func Create(path string, data []byte, mode os.FileMode, remedy string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
-		return exit.Usagef("%s already exists: %s", path, remedy)
+		return sheaf.Invalid.Errorf("%s already exists: %s", path, remedy)
 	}
 	if err != nil {
-		return exit.Usagef("write %s: %v", path, err)
+		return sheaf.Invalid.Errorf("write %s: %v", path, err)
 	}
 	_, err = f.Write(data)
 	if err = errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(path))); err != nil {

@@ -121,7 +121,7 @@ func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, dis
 
 // WarnJob warns about parts of a complete job that are probably unintended.
 func (b *Builder) WarnJob(job *sheaf.Job) {
-	userfile.WarnPublishedInput(b.UI, job)
+	userfile.WarnPublishedInput(job, b.UI.Warn)
 	warnings := sweepWarnings(job.Split)
 	values, _ := b.Params.Values() // errors are reported when the values are set
 	displayName := func(ref string) string { return "${" + ref + "}" }

@@ -115,7 +115,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, State, *localagent
 	}
 	state := State{Dir: dir, UI: l.UI, Start: l.Start}
 	defer state.Close()
-	state.Describe(l.UI, statedir.Description{Command: l.file, Out: l.Dir, IsLasting: true})
+	state.Describe(l.UI.Warn, statedir.Description{Command: l.file, Out: l.Dir, IsLasting: true})
 	for _, job := range l.jobs {
 		job.Namespace = sheaf.DefaultNamespace // a local agent has no other
 	}

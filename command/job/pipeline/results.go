@@ -72,7 +72,7 @@ func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
 	}
 	for _, writer := range writers {
 		for _, reader := range jobs {
-			if err := userfile.CheckJobResult(ui, reader, filepath.Join(dir, writer.Name), false, false); err != nil {
+			if err := userfile.CheckJobResult(reader, filepath.Join(dir, writer.Name), false, false, ui.Warn); err != nil {
 				return err
 			}
 		}

@@ -100,5 +100,5 @@ func (r *Submitter) CheckResultDir(job *sheaf.Job) error {
 	if r.Dir == "" || r.Detach {
 		return nil
 	}
-	return userfile.CheckJobResult(r.UI, job, r.Dir, r.Flat, r.Local)
+	return userfile.CheckJobResult(job, r.Dir, r.Flat, r.Local, r.UI.Warn)
 }

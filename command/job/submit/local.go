@@ -88,7 +88,7 @@ func (r *Submitter) openState(jobs []*sheaf.Job) *statedir.Dir {
 		ignored.NoState.With(phrase.WithHint(err)).WarnOf(r.UI, "reuse")
 		return nil
 	}
-	dir.Describe(r.UI, statedir.Description{Command: "job run -local " + file, Out: r.Dir, IsLasting: true})
+	dir.Describe(r.UI.Warn, statedir.Description{Command: "job run -local " + file, Out: r.Dir, IsLasting: true})
 	return dir
 }
 

@@ -58,7 +58,7 @@ func (c *CallLog) open(key string) (number int, err error) {
 		}
 	}
 	if err == nil {
-		c.state.Describe(c.ui, statedir.Description{Command: "(calls of a Python function)", IsLasting: true,
+		c.state.Describe(c.ui.Warn, statedir.Description{Command: "(calls of a Python function)", IsLasting: true,
 			PythonStore: key + "." + strconv.Itoa(number)})
 	}
 	return number, err

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -83,19 +82,6 @@ func (s Info) IsRunning() bool { return s.Status == sheaf.RunRunning }
 
 // IsOnThisHost reports whether the command was started on this machine.
 func (s Info) IsOnThisHost() bool { return s.Host == hostname() }
-
-// Outcome returns the silent error with which the command has ended, or nil. A command that has fallen silent has failed.
-func (s Info) Outcome() error {
-	switch s.Status {
-	case Silent:
-		return &exit.Error{Code: exit.Failure}
-	case sheaf.RunCancelled:
-		return &exit.Error{Code: exit.Cancelled}
-	case sheaf.RunFailed:
-		return &exit.Error{Code: s.ExitCode}
-	}
-	return nil
-}
 
 // write replaces the status file atomically.
 func (s Info) write(dir string) error {

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -97,22 +96,30 @@ func (w *Writer) AddFailure(text string) {
 	})
 }
 
-// Finish writes the outcome of the command. It removes the record of one that has submitted nothing, unless that has the command's output.
-func (w *Writer) Finish(outcome error) {
+// Failure is how a command has ended that did not succeed.
+type Failure struct {
+	ExitCode    int
+	IsCancelled bool
+	Message     string
+}
+
+// Finish writes the outcome of the command, which has succeeded if failure is nil. It removes the record of one that has submitted nothing,
+// unless that has the command's output.
+func (w *Writer) Finish(failure *Failure) {
 	if w == nil {
 		return
 	}
 	w.stop()
 	<-w.ended
 	w.update(func(info *Info) {
-		info.Ended, info.ExitCode = new(time.Now()), exit.Code(outcome)
+		info.Ended = new(time.Now())
 		switch {
-		case outcome == nil:
+		case failure == nil:
 			info.Status = sheaf.RunSucceeded
-		case exit.IsCancelled(outcome):
-			info.Status = sheaf.RunCancelled
+		case failure.IsCancelled:
+			info.Status, info.ExitCode = sheaf.RunCancelled, failure.ExitCode
 		default:
-			info.Status, info.Error = sheaf.RunFailed, outcome.Error()
+			info.Status, info.ExitCode, info.Error = sheaf.RunFailed, failure.ExitCode, failure.Message
 		}
 	})
 	if info := w.write(); info.ID == "" && !info.Detached {
@@ -142,4 +149,14 @@ func (w *Writer) write() (info Info) {
 		_ = info.write(w.path)
 	}
 	return info
+}
+
+// RecordVariable gives the new process the directory of its record.
+const RecordVariable = "SHEAF_DETACHED"
+
+// TakeRecord returns the directory of this process's record if it was started in the background, and otherwise "". Tasks do not inherit the answer.
+func TakeRecord() string {
+	path := os.Getenv(RecordVariable)
+	_ = os.Unsetenv(RecordVariable) // the name is valid
+	return path
 }

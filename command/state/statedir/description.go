@@ -3,6 +3,7 @@ package statedir
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/state/journal"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/level"
@@ -35,13 +35,13 @@ type Description struct {
 	PythonStore string `json:"python_store,omitempty"`
 }
 
-// Describe records whose the state is. ui, which may be nil, gets the warnings about the user's state.
-func (d *Dir) Describe(ui *output.UI, now Description) {
-	d.ui = ui
+// Describe records whose the state is. warn, which may be nil, gets the warnings about the user's state.
+func (d *Dir) Describe(warn func(...string), now Description) {
+	d.warn = warn
 	root := filepath.Dir(filepath.Dir(d.Path))
-	if ui != nil && now.IsLasting && strings.HasPrefix(filepath.Base(root), fallbackPrefix) {
-		ui.Warnf("the state of this command is in %q, which a restart may empty, because your state directory is not usable\n"+
-			"set XDG_STATE_HOME to a directory of yours that lasts", root)
+	if warn != nil && now.IsLasting && strings.HasPrefix(filepath.Base(root), fallbackPrefix) {
+		warn(fmt.Sprintf("the state of this command is in %q, which a restart may empty, because your state directory is not usable\n"+
+			"set XDG_STATE_HOME to a directory of yours that lasts", root))
 	}
 	now.Dir, now.Command = []byte(userfile.RealPath(".")), ellipsis.Shorten(now.Command, maxCommandBytes)
 	now.IsLasting = now.IsLasting || readDescription(d.Path).IsLasting

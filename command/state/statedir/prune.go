@@ -2,6 +2,7 @@ package statedir
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -92,7 +93,7 @@ func (s State) checkAbandoned(now time.Time) bool {
 
 // remindOfSize warns if the last pruning has left more than the limit.
 func (d *Dir) remindOfSize(now time.Time) {
-	if d.ui == nil {
+	if d.warn == nil {
 		return
 	}
 	runs := filepath.Dir(d.Path)
@@ -106,8 +107,8 @@ func (d *Dir) remindOfSize(now time.Time) {
 		return
 	}
 	_ = os.WriteFile(marker, []byte("\n"), 0o600) // otherwise the next command warns too
-	d.ui.Warnf("the states of your commands take %s in %q\nlist them with `agent state list`, and free one with `agent state remove ID`",
-		phrase.Bytes(bytes), filepath.Dir(runs))
+	d.warn(fmt.Sprintf("the states of your commands take %s in %q\n"+
+		"list them with `agent state list`, and free one with `agent state remove ID`", phrase.Bytes(bytes), filepath.Dir(runs)))
 }
 
 // remove deletes a directory with its lock file and its Python store, unless it is in use.

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/files/userfile"
-	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
@@ -42,8 +41,8 @@ var ErrLocked = errors.New("its state is locked")
 type Dir struct {
 	Path     string
 	lock     *filelock.Claim
-	ui       *output.UI     // nil unless it was described to a user
-	removals sync.WaitGroup // of a temporary directory that had the last run before this one
+	warn     func(...string) // nil unless it was described to a user
+	removals sync.WaitGroup  // of a temporary directory that had the last run before this one
 }
 
 // Open creates and locks the directory of a command in the working directory. The strings of key identify the command; only their

@@ -1,13 +1,13 @@
 package uptodate
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/state/journal"
 	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/command/state/stamp"
-	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -18,7 +18,7 @@ const otherOutReason = "its number or its {out} changed"
 func (p *Progress) Err() error {
 	if p.outdated.count == 0 {
 		if p.run.opts.Command.OutDir != "" && slices.Contains(p.states, Withheld) { // a warning has the remedy
-			return exit.Errorf(exit.RunFailed, "the outputs of the skipped items are missing or out of date")
+			return errors.New("the outputs of the skipped items are missing or out of date")
 		}
 		return nil
 	}
@@ -26,7 +26,7 @@ func (p *Progress) Err() error {
 	if stamp.Contents() != nil {
 		repeat = "restore the originals of those files"
 	}
-	return exit.Errorf(exit.RunFailed, "%s", p.outdated.appendTo(nil,
+	return errors.New(p.outdated.appendTo(nil,
 		"the outputs of %s are missing or out of date, but their tasks have edited files\n"+
 			"to keep the outputs as they are, add -accept; to run the tasks again, "+repeat, "item")[0])
 }

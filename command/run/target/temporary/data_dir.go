@@ -24,7 +24,7 @@ func (c *Cluster) KeepResults(jobspec, kind string) {
 		c.env.UI.Warnf("this run reuses and keeps no results: %s", phrase.WithHint(err))
 		return
 	}
-	c.state.Describe(c.env.UI, statedir.Description{Command: jobspec + " -on " + kind, IsLasting: true})
+	c.state.Describe(c.env.UI.Warn, statedir.Description{Command: jobspec + " -on " + kind, IsLasting: true})
 }
 
 // StateDir returns the directory of KeepResults, or "" if there is none.

@@ -1,4 +1,4 @@
-package localrun
+package localstatus
 
 import (
 	"cmp"
@@ -8,29 +8,19 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"time"
 
-	"os/exec"
-
+	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // This file starts a command again in a session of its own, so that it outlives its terminal.
 
-// RecordVariable gives the new process the directory of its record.
-const RecordVariable = "SHEAF_DETACHED"
-
 // submitPoll is how often the first process looks for the submission.
 const submitPoll = 20 * time.Millisecond
-
-// TakeRecord returns the directory of this process's record if [Detach] has started it, and otherwise "". Tasks do not inherit the answer.
-func TakeRecord() string {
-	path := os.Getenv(RecordVariable)
-	_ = os.Unsetenv(RecordVariable) // the name is valid
-	return path
-}
 
 // Detach starts the command again, and relays its stderr until it has submitted its run. Then it prints the ID of the run.
 func Detach(ctx context.Context, ui *output.UI, readsStdin bool) error {
@@ -38,7 +28,7 @@ func Detach(ctx context.Context, ui *output.UI, readsStdin bool) error {
 	if err != nil {
 		return err
 	}
-	path, err := Create()
+	path, err := localrun.Create()
 	if err != nil {
 		return err
 	}
@@ -82,28 +72,28 @@ func spawn(args []string, path string, stdin io.Reader) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	stdout, err := os.Create(filepath.Join(path, StdoutFile))
+	stdout, err := os.Create(filepath.Join(path, localrun.StdoutFile))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = stdout.Close() }() // the new process has its own copy
-	stderr, err := os.Create(filepath.Join(path, StderrFile))
+	stderr, err := os.Create(filepath.Join(path, localrun.StderrFile))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = stderr.Close() }()
 	cmd := exec.Command(self, args...)
-	cmd.Env = append(os.Environ(), RecordVariable+"="+path)
+	cmd.Env = append(os.Environ(), localrun.RecordVariable+"="+path)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, stderr
-	cmd.SysProcAttr = NewSession()
+	cmd.SysProcAttr = localrun.NewSession()
 	return cmd, cmd.Start()
 }
 
 // awaitSubmission returns the record of the command once it has one. If the command ends before that, it returns its exit code instead.
-func awaitSubmission(ctx context.Context, ui *output.UI, cmd *exec.Cmd, path string) (*Record, error) {
+func awaitSubmission(ctx context.Context, ui *output.UI, cmd *exec.Cmd, path string) (*localrun.Record, error) {
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
-	stderr := Tail{Path: filepath.Join(path, StderrFile), To: ui.Stderr}
+	stderr := localrun.Tail{Path: filepath.Join(path, localrun.StderrFile), To: ui.Stderr}
 	for {
 		var exitErr error
 		hasExited := false
@@ -111,11 +101,11 @@ func awaitSubmission(ctx context.Context, ui *output.UI, cmd *exec.Cmd, path str
 		case exitErr = <-exited:
 			hasExited = true
 		case <-ctx.Done():
-			return nil, errors.Join(&exit.Error{Code: exit.Interrupted}, RequestStop(path))
+			return nil, errors.Join(&exit.Error{Code: exit.Interrupted}, localrun.RequestStop(path))
 		case <-time.After(submitPoll):
 		}
-		end := StderrSize(path) // measured first: if there is no record afterwards, it has no output of tasks
-		record, err := Read(path)
+		end := localrun.StderrSize(path) // measured first: if there is no record afterwards, it has no output of tasks
+		record, err := localrun.Read(path)
 		if err == nil {
 			end = record.EarlyStderr
 		}

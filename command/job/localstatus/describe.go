@@ -1,17 +1,20 @@
-package localrun
+// Package localstatus is the user's side of package localrun: it starts a command in the background, prints its status, and maps that to
+// exit codes.
+package localstatus
 
 import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Print prints the status for people.
-func (s Info) Print(ui *output.UI) {
-	ui.Printf("%s  %s\n", s.ID, s.Progress())
+func Print(ui *output.UI, s localrun.Info) {
+	ui.Printf("%s  %s\n", s.ID, Progress(s))
 	ui.Printf("command: %s\n", phrase.Escape(s.Command))
 	ui.Printf("started %s ago on %s, in %s\n", output.Duration(time.Since(s.Submitted)), phrase.Escape(s.Host), phrase.Escape(s.Dir))
 	for _, failure := range s.Failures {
@@ -20,15 +23,15 @@ func (s Info) Print(ui *output.UI) {
 	if s.Error != "" {
 		ui.Printf("error:\n%s\n", output.Indent(s.Error, "  "))
 	}
-	if s.Status == Silent {
-		ui.Println(ui.Rename(s.DescribeSilence()))
+	if s.Status == localrun.Silent {
+		ui.Println(ui.Rename(DescribeSilence(s)))
 	} else if s.Status == sheaf.RunCancelled && s.Continue != "" {
-		ui.Println(ui.Rename(s.continuation()))
+		ui.Println(ui.Rename(continuation(s)))
 	}
 }
 
 // Progress describes the state and the counts in one line.
-func (s Info) Progress() string {
+func Progress(s localrun.Info) string {
 	p := s.Partitions
 	line := string(s.Status)
 	if p.Total > 0 {
@@ -47,15 +50,15 @@ func (s Info) Progress() string {
 }
 
 // DescribeSilence says what is known of a command that has fallen silent.
-func (s Info) DescribeSilence() string {
+func DescribeSilence(s localrun.Info) string {
 	text := fmt.Sprintf("its command has not reported for %s: it was killed, or %s is down", output.Duration(time.Since(s.Updated)),
 		phrase.Escape(s.Host))
 	if s.Continue == "" {
 		return text
 	}
-	return text + "\n" + s.continuation()
+	return text + "\n" + continuation(s)
 }
 
-func (s Info) continuation() string {
+func continuation(s localrun.Info) string {
 	return phrase.Escape("to continue, in that directory: " + s.Continue)
 }
