@@ -113,7 +113,7 @@ explore: SEED = $(shell echo $$((2 + SRANDOM % 1000000000)))
 explore: system-tools ## run the property and history tests with a new seed or SEED, and each fuzz function for FUZZ_TIME; uses sudo
 	$(AS_ROOT) tools/explore $(SEED) $(FUZZ_TIME) '$(TEST_FLAGS)'
 
-CURRENT_SUITES := ./e2e/containers ./e2e/ssh ./e2e/resume ./drivers/containerd ./e2e/pools ./e2e/run ./drivers/trace ./command/admin/launch
+CURRENT_SUITES := ./e2e/containers ./e2e/ssh ./e2e/resume ./drivers/containerd ./e2e/pools ./e2e/run ./drivers/trace ./launch
 NEWEST_PYTHON  := 3.15
 current-test: system-tools ## test containers, SSH, Slurm, agent run and tracing on Debian's testing, and the newest Python; needs micromamba
 	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS='containerd runc crun docker podman' e2e/current/with-testing \

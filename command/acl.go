@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 // maxBootstrapFile limits the file with the secret of the first token, in bytes.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/request"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 // normalizeArgs rewrites -flag as --flag, because both mean the same here, while pflag would read -output=x as -o with the

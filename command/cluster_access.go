@@ -3,10 +3,10 @@ package command
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 func clusterExport(ui *output.UI) *cobra.Command {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/files/treetest"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/internal/userfiles/treetest"
 )
 
 // TestCommandOrJobspec: a command after -- is a program, unless it is the name of a jobspec.

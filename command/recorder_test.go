@@ -18,8 +18,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/files/treetest"
 	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/internal/userfiles/treetest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -6,11 +6,11 @@ import (
 	"github.com/sheaf-run/agent/command/job/localstatus"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/resume/localrun"
 )
 
 // maxCommandBytes limits the command that a status shows. The shell may have expanded a glob.

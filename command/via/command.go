@@ -13,13 +13,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/admin/launch"
-	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/launch"
+	"github.com/sheaf-run/agent/resume/statedir"
 )
 
 // minLoginDelay and maxLoginDelay bound the time before another login.

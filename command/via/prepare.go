@@ -5,11 +5,11 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
 )
 
 // preparation brings the mirror up to date for a command. It is executed again after a new login.

@@ -11,10 +11,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/workdir"
 )

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/resume/localrun"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -13,14 +13,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/command/files/openfiles"
 	"github.com/sheaf-run/agent/command/job/project"
-	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/userfiles/openfiles"
+	"github.com/sheaf-run/agent/resume/statedir"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/admin/launch"
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/launch"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -89,13 +89,16 @@ var mayImport = map[string][]string{
 	"agent": {"sheaf", "agent", "server", "client", "jobspec", "data/source", "data/rows", "drivers/schema", "internal",
 		"drivers/pod", "data/dialect", "api", "ui"},
 	"command": {"sheaf", "api", "jobspec", "command", "data/output/result", "data/rows", "data/shard", "data/source",
-		"drivers/schema", "agent", "internal", "data/dialect", "data/records", "data/pack", "data/bucket", "packaging"},
+		"drivers/schema", "agent", "internal", "data/dialect", "data/records", "data/pack", "data/bucket", "packaging", "launch", "resume"},
 	"command/job/localagent": {"sheaf", "api", "command", "agent", "internal", "drivers/schema", "drivers/containerexec",
-		"drivers/containerd", "drivers/driverpb"},
-	"examples":  {},
-	"packaging": {},
-	"ui":        {},
-	"internal":  {"sheaf", "internal"},
+		"drivers/containerd", "drivers/driverpb", "launch", "resume"},
+	"launch":             {"sheaf", "api", "jobspec", "internal"},
+	"resume":             {"sheaf", "internal", "data/bucket"},
+	"internal/userfiles": {"sheaf", "internal", "data/output/result", "data/shard", "data/source"},
+	"examples":           {},
+	"packaging":          {},
+	"ui":                 {},
+	"internal":           {"sheaf", "internal"},
 }
 
 var everywhere = []string{"internal/wait", "internal/stall", "internal/subpath", "internal/toolpath", "internal/needs",
@@ -139,7 +142,7 @@ func partOf(path string) (string, bool) {
 }
 
 // commandLayers are the layers below package command, from the bottom.
-var commandLayers = []string{"term", "files", "state", "admin", "job", "run", "via"}
+var commandLayers = []string{"term", "admin", "job", "run", "via"}
 
 // commandLayer returns the index of a package's layer, or -1.
 func commandLayer(path string) int {

@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/membership"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 // Dirs returns where this user's agent has its configuration and its data.

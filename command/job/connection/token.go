@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 // maxTokenBytes limits the size of the token file.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/files/treetest"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/userfiles/treetest"
 )
 
 // probing returns the trace of a task that has looked for paths in vain.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/admin/launch"
-	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/launch"
+	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

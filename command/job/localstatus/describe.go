@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/resume/localrun"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 
 	"github.com/sheaf-run/agent/command/job/localagent"
-	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/move"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )

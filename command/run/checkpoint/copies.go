@@ -12,7 +12,7 @@ import (
 	"strconv"
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
-	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

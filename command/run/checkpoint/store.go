@@ -16,10 +16,10 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/state/statedir"
-	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/resume/uptodate"
 )
 
 // Store holds the checkpoints of a run, beside its journal. Partition numbers change between runs, so checkpoints are stored by task key.

@@ -2,11 +2,11 @@ package collect
 
 import (
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/files/removals"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
-	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/userfiles/removals"
+	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

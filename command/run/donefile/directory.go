@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 // checkDirectory returns an error if a line names a pending item by another path: from here through a link, or else from the directory

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/resume/statedir"
 )
 
 // The events of a log. A line has one of them, and a quoted value.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/state/stamp"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -3,12 +3,12 @@ package place
 import (
 	"strings"
 
-	"github.com/sheaf-run/agent/command/admin/launch"
-	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/launch"
 )
 
 // removeScript removes the directory $1. It does so again, because a task that was starting may have created its {out} meanwhile.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/resume/uptodate"
 )
 
 // PrintCommands prints the command of each partition, for -dry-run. With -resume it first says why each would run.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/schemes"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 

@@ -1,7 +1,7 @@
 // Package request turns the flags and arguments of `agent run` into a checked [Request].
 package request
 
-import "github.com/sheaf-run/agent/command/files/removals"
+import "github.com/sheaf-run/agent/internal/userfiles/removals"
 
 // Request is a checked invocation of `agent run`. No step changes it.
 type Request struct {

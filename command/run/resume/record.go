@@ -11,14 +11,14 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/state/journal"
-	"github.com/sheaf-run/agent/command/state/portable"
-	"github.com/sheaf-run/agent/command/state/runpath"
-	"github.com/sheaf-run/agent/command/state/statedir"
-	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/resume/journal"
+	"github.com/sheaf-run/agent/resume/portable"
+	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/resume/uptodate"
 )
 
 const (

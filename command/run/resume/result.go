@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/resume/uptodate"
 )
 
 // LogOpener opens the stdout of a partition.

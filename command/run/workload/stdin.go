@@ -5,9 +5,9 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 // statStdin returns the caller's stdin and its attributes, or nil if it is no open file.

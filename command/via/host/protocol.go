@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/resume/localrun"
 )
 
 // protocol changes with any type in this file.

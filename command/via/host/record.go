@@ -12,11 +12,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/resume/localrun"
 )
 
 // The files of a record, beside those of package localrun, through which the supervisor shows that it lives. The first three are in the

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/removals"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/userfiles/removals"
 )
 
 // findRemovals reads what the runs that are not settled have logged. isWhole says that the snapshot lists the whole mirror; otherwise

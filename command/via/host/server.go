@@ -11,10 +11,10 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/resume/localrun"
 )
 
 // server serves one mirror.

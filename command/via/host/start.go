@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/command/state/localrun"
+	"github.com/sheaf-run/agent/resume/localrun"
 )
 
 // The variables through which a command passes the login shell. The last step removes them.

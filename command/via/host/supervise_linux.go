@@ -15,11 +15,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/command/files/removals"
-	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/userfiles/removals"
+	"github.com/sheaf-run/agent/resume/localrun"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

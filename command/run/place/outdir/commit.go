@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/move"
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 

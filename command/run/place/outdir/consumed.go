@@ -3,9 +3,9 @@ package outdir
 import (
 	"slices"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
-	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/resume/runpath"
 )
 
 // Consumption is what the trace of a task shows.

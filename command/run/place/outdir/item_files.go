@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 // A trace shows which originals a task has consumed. But a task that is killed or retried has none, and neither has that of a plain run.

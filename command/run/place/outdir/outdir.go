@@ -17,10 +17,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sheaf-run/agent/command/files/move"
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/sheaf-run/agent/command/files/move"
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/filelock"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 // lock claims a staging directory.

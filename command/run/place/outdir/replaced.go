@@ -4,9 +4,9 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/files/move"
-	"github.com/sheaf-run/agent/command/files/removals"
-	"github.com/sheaf-run/agent/command/state/onlycopy"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/internal/userfiles/removals"
+	"github.com/sheaf-run/agent/resume/onlycopy"
 )
 
 // Guard has what a commit needs to know about the files that it replaces. Each field may be nil.

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/files/move"
-	"github.com/sheaf-run/agent/command/files/userfile"
-	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/resume/statedir"
 )
 
 // A task may move its item to {out}, or delete or empty it once {out} has its content. The staging directory then has the only copy.

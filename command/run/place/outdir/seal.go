@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/move"
-	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/resume/statedir"
 )
 
 // unsentPrefix begins the name of a directory with the files of tasks that have consumed their items. It outlasts its run.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/files/move"
-	"github.com/sheaf-run/agent/command/files/openfiles"
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/job/project"
+	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/internal/userfiles/openfiles"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/shareddir"
+	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/pflag"
 	"mvdan.cc/sh/v3/shell"
 
-	"github.com/sheaf-run/agent/command/admin/launch"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/launch"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

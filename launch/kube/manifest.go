@@ -1,0 +1,237 @@
+package kube
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/internal/pod"
+	"github.com/sheaf-run/agent/internal/pod/relay"
+	"github.com/sheaf-run/agent/launch"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// clientMemory and clientDisk are what a pod needs besides its task.
+	clientMemory, clientDisk sheaf.Size = 128 << 20, 256 << 20
+	// nobody is the user of the helpers, and of tasks whose own user the namespace does not admit.
+	nobody = 65534
+	// relayDeadline ends a relay that never gets the agent, in seconds. Once it has, it watches its launcher itself.
+	relayDeadline = 900
+)
+
+type (
+	object = map[string]any
+	list   = []any
+)
+
+// The users that a task may have, in the order in which they are tried.
+var (
+	imageUser   = object{}
+	nonRootUser = object{"runAsNonRoot": true}
+	nobodyUser  = object{"runAsNonRoot": true, "runAsUser": nobody}
+)
+
+func randomName(prefix string) string { return prefix + "-" + strings.ToLower(rand.Text()[:6]) }
+
+// merge returns base with a patch. The first of a patch's containers means the task's.
+func merge(base, patch object) object {
+	merged := maps.Clone(base)
+	for key, value := range patch {
+		switch old := merged[key].(type) {
+		case object:
+			if more, ok := value.(object); ok {
+				value = merge(old, more)
+			}
+		case list:
+			more, _ := value.(list)
+			if key == "containers" && len(more) > 0 {
+				first, _ := more[0].(object)
+				old, more = list{merge(old[0].(object), first)}, more[1:]
+			}
+			value = mergeLists(old, more)
+		}
+		merged[key] = value
+	}
+	return merged
+}
+
+// mergeLists joins two lists. Entries with the same mount path, or else the same name, are merged.
+func mergeLists(base, patch list) list {
+	merged := slices.Clone(base)
+	for _, entry := range patch {
+		if i := indexOfEntry(base, entry); i >= 0 {
+			merged[i] = merge(base[i].(object), entry.(object))
+		} else {
+			merged = append(merged, entry)
+		}
+	}
+	return merged
+}
+
+func indexOfEntry(entries list, entry any) int {
+	identify := func(entry any) string {
+		fields, _ := entry.(object)
+		path, _ := fields["mountPath"].(string)
+		name, _ := fields["name"].(string)
+		return cmp.Or(path, name)
+	}
+	return slices.IndexFunc(entries, func(other any) bool { return identify(other) != "" && identify(other) == identify(entry) })
+}
+
+// newContainer returns a container that the level restricted admits, if its user does.
+func newContainer(name, image string, limits object, command ...string) object {
+	return object{"name": name, "image": image, "command": command, "resources": object{"limits": limits},
+		"terminationMessagePolicy": "FallbackToLogsOnError", "volumeMounts": list{object{"name": "sheaf", "mountPath": pod.Root}},
+		"securityContext": object{"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
+			"capabilities": object{"drop": list{"ALL"}}}}
+}
+
+// newSmallContainer is newContainer for one that mostly waits. All such have the resources that the user gives the init container "agent".
+func (t *template) newSmallContainer(name, image string, command ...string) object {
+	small := merge(newContainer(name, image, object{"cpu": "1", "memory": "128Mi"}, command...),
+		object{"resources": object{"requests": object{"cpu": "100m"}}})
+	spec, _ := t.patch["spec"].(object)
+	own, _ := spec["initContainers"].(list)
+	if i := indexOfEntry(own, object{"name": "agent"}); i >= 0 && own[i].(object)["resources"] != nil {
+		return merge(small, object{"resources": own[i].(object)["resources"]})
+	}
+	return small
+}
+
+// template builds the objects of a session for one version of its pool. It never changes.
+type template struct {
+	*session
+	pool       sheaf.PoolStatus
+	patch      object
+	relayImage string
+}
+
+func (s *session) newTemplate(pool sheaf.PoolStatus) (*template, error) {
+	patch, err := launch.ParsePodPatch(pool.Launcher.Pod)
+	return &template{session: s, pool: pool, patch: patch, relayImage: cmp.Or(pool.Launcher.RelayImage, DefaultRelayImage)}, err
+}
+
+func (t *template) newHelper(name, script string) object {
+	return merge(t.newSmallContainer(name, t.relayImage, "sh", "-ec", "cd "+pod.Root+"; "+script), object{"securityContext": t.helperUser})
+}
+
+// newFetcher returns the part of a pod that brings the agent, so that its image needs no shell. The helper then runs a script.
+func (t *template) newFetcher(script string, mounts ...any) object {
+	fetch := fmt.Sprintf(`timeout 120 wget -q -Y off -O agent http://%s/ ||
+{ echo "this pod cannot fetch the agent: allow traffic between the pods of the namespace in its NetworkPolicy"; exit 1; }
+echo "%x  agent" | sha256sum -c -s; chmod 555 agent; `, t.endpoints.agent, t.endpoints.agentSum)
+	helper := merge(t.newHelper("agent", fetch+script), object{"volumeMounts": mounts})
+	return object{"spec": object{"initContainers": list{helper}, "nodeSelector": object{"kubernetes.io/arch": t.endpoints.arch}}}
+}
+
+func newPodTemplate(group string, container object) object {
+	return object{"metadata": object{"labels": object{groupLabel: group}}, "spec": object{"restartPolicy": "Never",
+		"automountServiceAccountToken": false, "enableServiceLinks": false, "nodeSelector": object{"kubernetes.io/os": "linux"},
+		"securityContext": object{"seccompProfile": object{"type": "RuntimeDefault"}},
+		"containers":      list{container}, "volumes": list{object{"name": "sheaf", "emptyDir": object{}}}}}
+}
+
+// placement returns the part of the user's patch that the relay and the probes need too.
+func (t *template) placement() object {
+	own, _ := t.patch["spec"].(object)
+	spec := object{"terminationGracePeriodSeconds": 1}
+	for _, key := range []string{"nodeSelector", "tolerations", "imagePullSecrets", "serviceAccountName"} {
+		if own[key] != nil {
+			spec[key] = own[key]
+		}
+	}
+	return object{"spec": spec}
+}
+
+// newRelayJob returns a Job that is deleted as soon as it ends.
+func (t *template) newRelayJob() object {
+	helper := t.newHelper("relay", "until [ -e agent ]; do sleep 0.1; done; exec "+pod.AgentFile+" plugin "+relay.Name)
+	return object{"apiVersion": "batch/v1", "kind": "Job", "metadata": object{"name": t.name}, "spec": object{"backoffLimit": 0,
+		"ttlSecondsAfterFinished": 0, "activeDeadlineSeconds": relayDeadline,
+		"template": merge(newPodTemplate(t.name, helper), t.placement())}}
+}
+
+func newSecret(name string, owner list, data object) object {
+	return object{"apiVersion": "v1", "kind": "Secret", "metadata": object{"name": name, "ownerReferences": owner}, "stringData": data}
+}
+
+// newPod returns a pod whose one container has a user. pullSecret may be "".
+func (t *template) newPod(name, group, pullSecret string, container, user object) object {
+	if len(user) == 0 { // images that run as root expect its usual capabilities
+		container = merge(container, object{"securityContext": object{"capabilities": nil}})
+	}
+	spec := object{"securityContext": user}
+	if pullSecret != "" {
+		spec["imagePullSecrets"] = list{object{"name": pullSecret}}
+	}
+	return merge(newPodTemplate(group, container), object{"apiVersion": "v1", "kind": "Pod",
+		"metadata": object{"name": name, "ownerReferences": t.owner}, "spec": spec})
+}
+
+// newProbe returns a pod that pulls an image, and runs none of its programs. With arguments it runs the agent.
+func (t *template) newProbe(name, image, pullSecret string, user object, agentArgs ...string) object {
+	container := merge(t.newSmallContainer("task", image, pod.AgentFile), object{"imagePullPolicy": "Always", "args": agentArgs})
+	probe := t.newPod(name, name, pullSecret, container, user)
+	if len(agentArgs) > 0 {
+		probe = merge(probe, t.newFetcher(":"))
+	}
+	return merge(probe, t.placement())
+}
+
+// newWorker returns a pod for the tasks of a shape. Only the helper that brings the agent sees the Secret with the token.
+func (t *template) newWorker(s *shapeSetup) object {
+	name, settings := sheaf.WithRevision(randomName(t.workerGroup()), t.pool.Revision), t.newSettings(s)
+	script := fmt.Sprintf("umask 0; cat /join/token > %s; cat /join/config > %s; mkdir -p", pod.TokenFile, pod.ConfigFile)
+	mounts := list{object{"name": "sheaf-shm", "mountPath": "/dev/shm"}}
+	for i, m := range s.Shape.Mounts {
+		script += " " + pod.MountDir(i)
+		mounts = append(mounts, object{"name": "sheaf", "subPath": pod.MountDir(i), "mountPath": m.Path, "readOnly": m.ReadOnly})
+	}
+	args := append(launch.NodeFor(t.pool, nil).Args, "-token-file", pod.TokenFile, "-config", pod.ConfigFile, "-launch", name,
+		"-grace", "0s", "-server-timeout", relay.LauncherTimeout.String())
+	if t.Command != nil {
+		args = append(args, "-user-sources")
+	}
+	encoded, _ := json.Marshal(settings) // it has only plain values
+	task := merge(newContainer("task", s.image.Pinned, podLimits(settings.Shape), pod.AgentFile, "pool", "join"), object{
+		"volumeMounts": mounts, "args": args, "securityContext": object{"readOnlyRootFilesystem": !s.Shape.WritableRoot},
+		"startupProbe": object{"exec": object{"command": list{pod.AgentFile, "plugin", pod.StartedName}},
+			"periodSeconds": 1, "timeoutSeconds": 60},
+		"env": list{object{"name": pod.SettingsVariable, "value": strings.ReplaceAll(string(encoded), "$", "$$")},
+			object{"name": pod.DiskVariable, "valueFrom": object{"resourceFieldRef": object{"resource": "limits.ephemeral-storage"}}}}})
+	worker := t.newPod(name, t.workerGroup(), s.pullSecret, task, s.image.user)
+	worker = merge(worker, t.newFetcher(script, object{"name": "sheaf-join", "mountPath": "/join"}))
+	worker = merge(worker, object{"metadata": object{"labels": object{shapeLabel: s.id}}, "spec": object{"volumes": list{
+		object{"name": "sheaf-join", "secret": object{"secretName": s.joinSecret}},
+		object{"name": "sheaf-shm", "emptyDir": object{"medium": "Memory"}}}}})
+	return merge(worker, t.patch)
+}
+
+func (t *template) newSettings(s *shapeSetup) pod.Settings {
+	settings := pod.Settings{Shape: s.Shape, Entrypoint: s.entrypoint, Cmd: s.cmd,
+		Attributes: map[string]string{sheaf.ShapeAttribute: s.Shape.Key(), sheaf.DigestAttribute: s.Digest}}
+	if t.pool.Launcher.OpenNetwork {
+		settings.Attributes[sheaf.OpenNetworkAttribute] = "true"
+	}
+	settings.Shape.Memory = min(s.Shape.Memory, t.pool.Node.Memory) // a default may exceed the largest pod
+	if t.Command != nil {
+		settings.Shape.Disk = cmp.Or(s.Shape.Disk, t.Command.Disk)
+	}
+	return settings
+}
+
+func podLimits(shape sheaf.PodShape) object {
+	limits := object{"cpu": fmt.Sprint(shape.Cores), "memory": fmt.Sprint(int64(shape.Memory+clientMemory)>>20, "Mi")}
+	if shape.Disk > 0 {
+		limits["ephemeral-storage"] = fmt.Sprint(int64(shape.Disk+clientDisk)>>20, "Mi")
+	}
+	for _, d := range shape.Devices {
+		limits[d.Kind] = d.Count
+	}
+	return limits
+}
