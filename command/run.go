@@ -9,7 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/run"
-	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/execution"
 )
 
 const runHelp = `Runs a command once for each item, in parallel, in your directory and with your variables. It needs no cluster.
@@ -32,7 +32,7 @@ A command of one argument runs in bash. Values are always data, never code.
 With a jobspec instead of a command, it runs the jobs of that file, and of those only what changed. -o then writes DIR/JOB/OUTPUT/.`
 
 func agentRun(e *env) *cobra.Command {
-	env := target.Env{UI: e.ui, Builder: newBuilder(e), WithAgent: e.withAgent, Conn: e.conn}
+	env := execution.Env{UI: e.ui, Builder: newBuilder(e), WithAgent: e.withAgent, Conn: e.conn}
 	env.Linger = func(ctx context.Context) func() {
 		e.hostsAgent.Store(true)
 		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt) }) // a second Ctrl-C ends long downloads

@@ -9,17 +9,17 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/feed"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
-	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/target/containerd"
+	"github.com/sheaf-run/agent/command/target/containerd"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 )
 
 // Bind adds the flags to the command of env, and returns the function that runs it.
-func Bind(env target.Env) func(c *cobra.Command, args []string) error {
+func Bind(env execution.Env) func(c *cobra.Command, args []string) error {
 	flags, on := request.Bind(env.Command.Flags()), bindTargets(env.Command.Flags())
 	env.Builder.BindVariables(env.Command)
 	env.Builder.Params.Bind(env.Command)
@@ -40,8 +40,8 @@ func Bind(env target.Env) func(c *cobra.Command, args []string) error {
 		if req.Tasks.StartInterval > 0 && !req.On.Local {
 			return exit.Usagef("-rate works only for tasks on this machine, and not under containerd\nlimit them with -j")
 		}
-		return withPage(c.Context(), env, req, func(env target.Env) error {
-			return withStatus(c.Context(), env, req, func(ctx context.Context, env target.Env) error {
+		return withPage(c.Context(), env, req, func(env execution.Env) error {
+			return withStatus(c.Context(), env, req, func(ctx context.Context, env execution.Env) error {
 				return explainLowSpace(req, run(ctx, env, req, kind, argument))
 			})
 		})
@@ -49,7 +49,7 @@ func Bind(env target.Env) func(c *cobra.Command, args []string) error {
 }
 
 // run runs the jobs of a jobspec, a feed or a command on a target.
-func run(ctx context.Context, env target.Env, req *request.Request, kind target.Kind, argument string) error {
+func run(ctx context.Context, env execution.Env, req *request.Request, kind execution.Kind, argument string) error {
 	linger := env.Linger
 	if req.Feed { // it lingers once for all its runs
 		feed.EncodeRemedies(env.UI)

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/records"
@@ -49,7 +49,7 @@ func (c *caveats) add(e api.Ended, trace *deps.Trace, continued, hasBegunStdout 
 }
 
 // warn prints the warnings of the agent's run, and then the caveats.
-func (c *caveats) warn(ui *output.UI, in target.Inputs, ofRun []string) {
+func (c *caveats) warn(ui *output.UI, in execution.Inputs, ofRun []string) {
 	w := in.Work
 	for _, warning := range ofRun {
 		if !c.isRedundant(w.Request, warning) {
@@ -77,7 +77,7 @@ func (c *caveats) isRedundant(req *request.Request, warning string) bool {
 }
 
 // warnContinued warns about results with gaps. It includes the tasks that -resume has printed again.
-func (c *caveats) warnContinued(ui *output.UI, in target.Inputs) {
+func (c *caveats) warnContinued(ui *output.UI, in execution.Inputs) {
 	w := in.Work
 	count, example := c.continued.count, ""
 	if in.State.CanResume() {

@@ -9,11 +9,11 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/checkpoint"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
@@ -27,16 +27,16 @@ type receiver struct {
 
 func (r *receiver) NoteEnd(api.Ended, *deps.Trace) error { return r.invalid }
 
-func (r *receiver) Receive(api.Ended) (target.Receipt, error) {
+func (r *receiver) Receive(api.Ended) (execution.Receipt, error) {
 	r.received++
-	return target.Receipt{}, r.err
+	return execution.Receipt{}, r.err
 }
 
 // newCollector returns the collector of a run with two items and no journal.
 func newCollector(t *testing.T, flags string) (c *Collector, stderr *bytes.Buffer) {
 	t.Helper()
 	ui, _, stderr := requesttest.NewUI()
-	in := target.Inputs{Work: requesttest.Work(t, requesttest.SSH, flags+" -- echo {}", "apple", "pear")}
+	in := execution.Inputs{Work: requesttest.Work(t, requesttest.SSH, flags+" -- echo {}", "apple", "pear")}
 	var outErr, storeErr error
 	in.Out, outErr = place.NewOut(ui, in.Work, nil, nil)
 	in.Checkpoints, storeErr = checkpoint.Open(ui, in.Work, in.State)
@@ -47,7 +47,7 @@ func newCollector(t *testing.T, flags string) (c *Collector, stderr *bytes.Buffe
 }
 
 func end(c *Collector, files *receiver, partition int, attempt uint32, state sheaf.PartitionState) error {
-	return c.ended(target.Submission{Files: files}, api.Ended{Partition: partition, Attempt: attempt, State: state}, nil, nil)
+	return c.ended(execution.Submission{Files: files}, api.Ended{Partition: partition, Attempt: attempt, State: state}, nil, nil)
 }
 
 func TestOnlyReceivedSuccessesCount(t *testing.T) {
@@ -83,7 +83,7 @@ func TestFinishAfterInterrupt(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := exit.Code(c.Finish(ctx, target.Result{}, nil)); got != want {
+		if got := exit.Code(c.Finish(ctx, execution.Result{}, nil)); got != want {
 			t.Errorf("%d ended: got exit code %d and %q, want %d", ended, got, stderr, want)
 		}
 		if err := end(c, files, 1, 1, sheaf.PartitionSucceeded); !errors.Is(err, context.Canceled) || files.received != ended {
@@ -95,7 +95,7 @@ func TestFinishAfterInterrupt(t *testing.T) {
 func TestRunThatCannotStartHasNoSummary(t *testing.T) {
 	c, stderr := newCollector(t, "")
 	want := errors.New("no nodes")
-	if got := c.Finish(t.Context(), target.Result{}, want); !errors.Is(got, want) || stderr.Len() > 0 {
+	if got := c.Finish(t.Context(), execution.Result{}, want); !errors.Is(got, want) || stderr.Len() > 0 {
 		t.Errorf("got %v and %q, want %v and no output", got, stderr, want)
 	}
 }
@@ -121,7 +121,7 @@ func TestCaveats(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		err := c.Finish(t.Context(), target.Result{Warnings: []string{ofAgent}}, nil)
+		err := c.Finish(t.Context(), execution.Result{Warnings: []string{ofAgent}}, nil)
 		if got := stderr.String(); err != nil || !strings.Contains(got, test.want) || strings.Contains(got, test.unwanted) {
 			t.Errorf("%q, attempt %d: got %v and %q, want %q without %q", test.flags, test.attempt, err, got, test.want, test.unwanted)
 		}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/wait"
 )
@@ -25,7 +25,7 @@ func (c *Collector) catchInterrupt(ctx context.Context) (restore func()) {
 }
 
 // drain keeps a run from starting tasks, and returns when the others have ended. A task that is stopped may leave half of its effect.
-func (c *Collector) drain(ctx context.Context, s target.Submission) {
+func (c *Collector) drain(ctx context.Context, s execution.Submission) {
 	for {
 		now, _, err := s.Client.Summary(ctx, s.ID, api.Read{})
 		switch {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/resume/stamp"
@@ -21,7 +21,7 @@ import (
 // and the journal remain for Collector.ended. It also syncs what tasks on this machine have written.
 type inspector struct {
 	*Collector
-	written func(api.Ended) string // see target.Submission
+	written func(api.Ended) string // see execution.Submission
 	found   sync.Map               // of *inspection, by partition
 }
 
@@ -32,7 +32,7 @@ type inspection struct {
 }
 
 // newInspector returns nil if the run needs none.
-func newInspector(c *Collector, s target.Submission) *inspector {
+func newInspector(c *Collector, s execution.Submission) *inspector {
 	w := c.in.Work
 	isOnNetwork := netfs.Has(".") || netfs.Has(cmp.Or(w.Request.Output.Dir, "."))
 	if w.Plan != nil && len(w.List.Files(0)) > 0 {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/report"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -64,7 +64,7 @@ func (c *Collector) awaitUploads() {
 
 // startThrottle returns a function that blocks while the queue of uploads is full. The run is on hold from then on, until the uploads have
 // caught up: otherwise its outputs would pile up where the tasks have written them.
-func (c *Collector) startThrottle(ctx context.Context, s target.Submission) (throttle func()) {
+func (c *Collector) startThrottle(ctx context.Context, s execution.Submission) (throttle func()) {
 	uploads := c.in.Out.Uploads
 	if uploads == nil {
 		return func() {}
@@ -89,7 +89,7 @@ func (c *Collector) startThrottle(ctx context.Context, s target.Submission) (thr
 }
 
 // hold keeps a run from starting tasks until the files of all that have ended are in the queue of uploads, and that has space.
-func (c *Collector) hold(ctx context.Context, s target.Submission) {
+func (c *Collector) hold(ctx context.Context, s execution.Submission) {
 	if before, _, err := s.Client.Summary(ctx, s.ID, api.Read{}); err != nil || before.Held || before.Status.Terminal() {
 		return // a hold of the user's is theirs to release
 	}

@@ -12,13 +12,13 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/command/run/checkpoint"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/jobdef"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/software"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/localexec"
@@ -32,14 +32,14 @@ type feed struct {
 	ui         *output.UI
 	req        *request.Request
 	software   *software.Environment
-	target     target.Target
+	target     execution.Target
 	invocation string // see jobdef.Options
 	calls      *CallLog
 	events     *sender
 }
 
 // Serve handles the requests on stdin until that ends, and then stops their runs. The target is open. The caller closes it, and then calls.
-func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *software.Environment, t target.Target,
+func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *software.Environment, t execution.Target,
 	calls *CallLog) error {
 	output.IgnoreSIGPIPE()
 	ctx, cancel := context.WithCancelCause(parent)
@@ -127,7 +127,7 @@ func (f *feed) run(ctx context.Context, m message, done *event) error {
 	if err != nil {
 		return err
 	}
-	run := f.target.NewRun(target.Inputs{Work: w, State: state, Out: out, Checkpoints: checkpoints, OnReturn: f.calls.noteReturn})
+	run := f.target.NewRun(execution.Inputs{Work: w, State: state, Out: out, Checkpoints: checkpoints, OnReturn: f.calls.noteReturn})
 	defer run.Close()
 	trace := f.calls.traceRequest()
 	job, err := jobdef.Build(ctx, f.ui, w, run, jobdef.Options{Trace: trace, Invocation: f.invocation})

@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
@@ -33,7 +33,7 @@ type relay struct {
 }
 
 // follow reports the partitions of a run as they end. When ctx is done it stops the run, and still reports those that have finished.
-func (r *relay) follow(ctx context.Context, s target.Submission) error {
+func (r *relay) follow(ctx context.Context, s execution.Submission) error {
 	followCtx, release := s.StopWhenDone(ctx)
 	defer release()
 	f := s.NewFollower()
@@ -68,7 +68,7 @@ func (r *relay) follow(ctx context.Context, s target.Submission) error {
 }
 
 // ended receives the files of a partition, and records its calls.
-func (r *relay) ended(s target.Submission, e api.Ended) {
+func (r *relay) ended(s execution.Submission, e api.Ended) {
 	if e.Attempt > 1 && !r.work.Request.OnCopies() {
 		r.done.Repeated = append(r.done.Repeated, e.Partition)
 	}

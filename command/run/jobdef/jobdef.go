@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/checkout"
@@ -33,7 +33,7 @@ type Options struct {
 }
 
 // Build returns the job that runs planned work on a target.
-func Build(ctx context.Context, ui *output.UI, w *workload.Work, run target.Run, o Options) (*sheaf.Job, error) {
+func Build(ctx context.Context, ui *output.UI, w *workload.Work, run execution.Run, o Options) (*sheaf.Job, error) {
 	if err := w.CheckStdinForRetries(ui); err != nil {
 		return nil, err
 	}

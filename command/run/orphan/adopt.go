@@ -11,12 +11,12 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -33,7 +33,7 @@ const (
 
 // Adopt stops a run on a shared file system that an earlier invocation of this command has left, and records its successes. It must
 // precede the recovery of -o and the listing of items.
-func Adopt(ctx context.Context, env target.Env, req *request.Request, earlier *resume.Earlier) error {
+func Adopt(ctx context.Context, env execution.Env, req *request.Request, earlier *resume.Earlier) error {
 	tracker := Open(earlier.Dir)
 	if tracker == nil || tracker.record.InPlace == nil {
 		return nil
@@ -106,12 +106,12 @@ func (a *adoption) stop(ctx context.Context) (client *api.Client, end time.Time,
 		return client, end, nil
 	}
 	a.ui.Notef("stopping run %s, which has outlived its command", phrase.Escape(id))
-	evictErr := target.Evict(ctx, client, id)
+	evictErr := execution.Evict(ctx, client, id)
 	if evictErr != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		a.ui.Warnf("some tasks of run %s have not reported their end: they may still write, and their items run again", phrase.Escape(id))
 	}
 	end = time.Now() // even if tasks still write: a later time would attribute the user's next edits to them
-	err = target.Stop(ctx, client, id)
+	err = execution.Stop(ctx, client, id)
 	return client, end, err
 }
 

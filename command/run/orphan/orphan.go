@@ -12,7 +12,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/statedir"
@@ -85,7 +85,7 @@ func (t *Tracker) save() error {
 }
 
 // StopEarlier stops the runs of a killed command, whose results nobody collects. Add then lists runs of the cluster that env selects.
-func (t *Tracker) StopEarlier(ctx context.Context, env target.Env, namespace string) {
+func (t *Tracker) StopEarlier(ctx context.Context, env execution.Env, namespace string) {
 	if t == nil {
 		return
 	}
@@ -102,7 +102,7 @@ func (t *Tracker) StopEarlier(ctx context.Context, env target.Env, namespace str
 				return err
 			}
 		}
-		return target.Stop(ctx, client, id)
+		return execution.Stop(ctx, client, id)
 	}
 	for _, id := range slices.Backward(old.IDs) {
 		if err := stop(string(id)); err != nil {
@@ -130,7 +130,7 @@ func (t *Tracker) Clear() {
 }
 
 // AddInPlace describes a run in place, before it is submitted. run is "" on a temporary cluster.
-func (t *Tracker) AddInPlace(in target.Inputs, run sheaf.RunID, region string) (err error) {
+func (t *Tracker) AddInPlace(in execution.Inputs, run sheaf.RunID, region string) (err error) {
 	if t == nil {
 		return nil
 	}

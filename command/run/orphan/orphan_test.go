@@ -13,16 +13,16 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // newEnv connects to an agent that knows no run. requests returns the method and path of those that it has got since the last call.
-func newEnv(t *testing.T) (env target.Env, stderr *bytes.Buffer, requests func() []string) {
+func newEnv(t *testing.T) (env execution.Env, stderr *bytes.Buffer, requests func() []string) {
 	log := make(chan string, 100)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		log <- r.Method + " " + r.URL.Path

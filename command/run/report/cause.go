@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/execution/sharedfs"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target/sharedfs"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"

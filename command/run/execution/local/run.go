@@ -10,9 +10,9 @@ import (
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/run/checkpoint"
 	"github.com/sheaf-run/agent/command/run/donefile"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/localexec"
@@ -24,7 +24,7 @@ import (
 
 // run is one job on this machine.
 type run struct {
-	env         target.Env
+	env         execution.Env
 	req         *request.Request
 	work        *workload.Work
 	out         *place.Out
@@ -33,7 +33,7 @@ type run struct {
 	shared      *sharedAgent   // nil if the run has its own agent
 }
 
-func (r *run) Describe(_ context.Context, spec *flagjob.InPlace) (target.Settings, error) {
+func (r *run) Describe(_ context.Context, spec *flagjob.InPlace) (execution.Settings, error) {
 	command := r.work.Command
 	switch {
 	case r.work.Plan == nil && r.out.Dir != nil:
@@ -47,14 +47,14 @@ func (r *run) Describe(_ context.Context, spec *flagjob.InPlace) (target.Setting
 			job.Parallelism = &sheaf.Parallelism{Constant: jobs}
 		}
 	}
-	return target.Settings{Driver: r.req.Image.Driver, Configure: configure}, r.work.DescribeCommand(spec, r.out.Staging)
+	return execution.Settings{Driver: r.req.Image.Driver, Configure: configure}, r.work.DescribeCommand(spec, r.out.Staging)
 }
 
-func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow target.FollowFunc) (target.Result, error) {
+func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow execution.FollowFunc) (execution.Result, error) {
 	if r.shared != nil {
-		return target.Result{}, r.shared.execute(ctx, r, job, follow)
+		return execution.Result{}, r.shared.execute(ctx, r, job, follow)
 	}
-	return target.Result{}, r.executeOnNewAgent(ctx, job, follow)
+	return execution.Result{}, r.executeOnNewAgent(ctx, job, follow)
 }
 
 func (r *run) Close() {}
@@ -62,7 +62,7 @@ func (r *run) Close() {}
 // minScratchBytes holds the logs of most runs.
 const minScratchBytes = 2 << 30
 
-func (r *run) executeOnNewAgent(ctx context.Context, job *sheaf.Job, follow target.FollowFunc) error {
+func (r *run) executeOnNewAgent(ctx context.Context, job *sheaf.Job, follow execution.FollowFunc) error {
 	state, err := statedir.OpenTemporary()
 	execute := func(dataDir string) error { return r.executeIn(ctx, job, follow, state, dataDir) }
 	if err != nil { // then only `last` does not work
@@ -85,7 +85,7 @@ func (r *run) executeOnNewAgent(ctx context.Context, job *sheaf.Job, follow targ
 	return execute(state.AgentDir())
 }
 
-func (r *run) executeIn(ctx context.Context, job *sheaf.Job, follow target.FollowFunc, state *statedir.Dir, dataDir string) error {
+func (r *run) executeIn(ctx context.Context, job *sheaf.Job, follow execution.FollowFunc, state *statedir.Dir, dataDir string) error {
 	var late lateOutput
 	defer late.print(r.env.UI, r.req.Feed)
 	opts := localagent.Options{DataDir: dataDir, Shell: r.newShell(ctx), Engine: r.req.Image.Engine, HasChosenEngine: true}
@@ -110,7 +110,7 @@ func (r *run) executeIn(ctx context.Context, job *sheaf.Job, follow target.Follo
 			state.SaveLast(reply.Run, a.Address)
 		}
 		defer a.AwaitTasks(ctx)
-		return follow(ctx, target.Submission{Client: a.Client, ID: string(reply.Run.ID), Files: receiver{r.out},
+		return follow(ctx, execution.Submission{Client: a.Client, ID: string(reply.Run.ID), Files: receiver{r.out},
 			BeforeLongLog: untune, BeforeStop: a.Flush, Written: func(e api.Ended) string { return r.out.Dir.AbsStaging(e.Partition) }})
 	})
 }
@@ -175,7 +175,7 @@ type receiver struct{ out *place.Out }
 
 func (receiver) NoteEnd(api.Ended, *deps.Trace) error { return nil }
 
-func (r receiver) Receive(e api.Ended) (target.Receipt, error) {
+func (r receiver) Receive(e api.Ended) (execution.Receipt, error) {
 	outputs, err := r.out.Commit(e.Partition)
-	return target.Receipt{Outputs: outputs}, err
+	return execution.Receipt{Outputs: outputs}, err
 }

@@ -8,15 +8,15 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
 )
 
 // Kind returns the row of this target.
-func Kind(*pflag.FlagSet) target.Kind {
-	return target.Kind{
+func Kind(*pflag.FlagSet) execution.Kind {
+	return execution.Kind{
 		Traits: request.Traits{Name: "local", Local: true, Inherits: true},
-		New: func(env target.Env, req *request.Request, _ string) (target.Target, error) {
+		New: func(env execution.Env, req *request.Request, _ string) (execution.Target, error) {
 			return &machine{env: env, req: req}, nil
 		},
 	}
@@ -24,7 +24,7 @@ func Kind(*pflag.FlagSet) target.Kind {
 
 // machine is this machine as a target.
 type machine struct {
-	env    target.Env
+	env    execution.Env
 	req    *request.Request
 	shared sharedAgent // of a feed
 }
@@ -35,7 +35,7 @@ func (m *machine) Close() { m.shared.close() }
 
 func (m *machine) Concurrency() int { return localagent.Cores() / m.req.Tasks.Cores }
 
-func (m *machine) NewRun(in target.Inputs) target.Run {
+func (m *machine) NewRun(in execution.Inputs) execution.Run {
 	r := &run{env: m.env, req: m.req, work: in.Work, out: in.Out, checkpoints: in.Checkpoints, done: in.State.Done}
 	if m.req.Feed {
 		r.shared = &m.shared

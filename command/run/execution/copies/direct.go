@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/internal/delivery"
 	"github.com/sheaf-run/agent/internal/filelock"
@@ -47,7 +47,7 @@ type directRun struct {
 }
 
 // offerBucket returns what lets the nodes of a run send the files of {out} to the bucket of -o. close must follow its success.
-func offerBucket(ctx context.Context, in target.Inputs, id sheaf.RunID, dir string) (*directUploads, delivery.Delivery, error) {
+func offerBucket(ctx context.Context, in execution.Inputs, id sheaf.RunID, dir string) (*directUploads, delivery.Delivery, error) {
 	req := in.Work.Request
 	if in.Work.Plan == nil {
 		return nil, delivery.Delivery{}, errors.New("only the nodes find these items, so the names of their outputs are not known")

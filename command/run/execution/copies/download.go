@@ -20,9 +20,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/place/returned"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/sheaf"
@@ -70,7 +70,7 @@ type downloader struct {
 	run        string
 	layout     layout
 	out        *outdir.Dir // nil without -o
-	scratch    *target.Scratch
+	scratch    *execution.Scratch
 	exactModes bool           // tasks have the caller's umask
 	maxBytes   int64          // of one call of fetchBatch, beyond its first partition
 	direct     *directUploads // nil without -direct

@@ -10,8 +10,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wait"
@@ -34,7 +34,7 @@ type Options struct {
 
 // Cluster is a server and a lasting client in this process, with the nodes that its options supply.
 type Cluster struct {
-	env  target.Env
+	env  execution.Env
 	opts Options
 
 	submitted atomic.Bool // any run
@@ -50,7 +50,7 @@ type Cluster struct {
 }
 
 // New returns a cluster that has not started.
-func New(env target.Env, opts Options) *Cluster { return &Cluster{env: env, opts: opts} }
+func New(env execution.Env, opts Options) *Cluster { return &Cluster{env: env, opts: opts} }
 
 // Start returns when the cluster takes work. jobs are those of a jobspec, and nil for a command. The cluster outlives ctx, so that a run
 // can be stopped in order: Close must follow.

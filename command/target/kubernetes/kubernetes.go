@@ -14,10 +14,10 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/command/run/execution"
+	"github.com/sheaf-run/agent/command/run/execution/cluster"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/target/cluster"
-	"github.com/sheaf-run/agent/command/run/target/temporary"
+	"github.com/sheaf-run/agent/command/target/temporary"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -55,21 +55,21 @@ type flags struct {
 }
 
 // Kind adds the flags of this target, and returns its row.
-func Kind(set *pflag.FlagSet) target.Kind {
+func Kind(set *pflag.FlagSet) execution.Kind {
 	f := &flags{set: set}
 	set.StringVar(&f.kubectl, "kubectl", "", "with -on kubernetes: further `OPTIONS` of kubectl, such as '--context lab -n team'")
 	_ = set.SetAnnotation("kubectl", request.TakesOptions, nil) // the flag exists
 	set.StringVar(&f.podFile, "pod", "", "with -on kubernetes: merge the YAML in `FILE` into each pod")
 	set.StringVar(&f.relayImage, "relay-image", kube.DefaultRelayImage, "with -on kubernetes: the `IMAGE` of busybox that brings the agent")
 	set.StringVar(&f.disk, "disk", "", "with -on kubernetes: the `SIZE` of disk for a task's inputs, outputs and /tmp")
-	return target.Kind{
+	return execution.Kind{
 		Traits: request.Traits{Name: name, Remote: true, MayHavePods: true},
 		Flags:  []string{"kubectl", "pod", "relay-image", "disk", "agent-binary"},
 		New:    f.newTarget,
 	}
 }
 
-func (f *flags) newTarget(env target.Env, req *request.Request, _ string) (_ target.Target, err error) {
+func (f *flags) newTarget(env execution.Env, req *request.Request, _ string) (_ execution.Target, err error) {
 	if err := check(req); err != nil {
 		return nil, err
 	}

@@ -10,11 +10,11 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/run/execution"
+	"github.com/sheaf-run/agent/command/run/execution/copies"
+	"github.com/sheaf-run/agent/command/run/execution/sharedfs"
 	"github.com/sheaf-run/agent/command/run/orphan"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/target/copies"
-	"github.com/sheaf-run/agent/command/run/target/sharedfs"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/localexec"
@@ -37,7 +37,7 @@ type transport interface {
 	// Deliver finishes the job of a run that this command will follow.
 	Deliver(ctx context.Context, id sheaf.RunID, job *sheaf.Job)
 	// Attach adds the handling of ended partitions to a submission.
-	Attach(s *target.Submission)
+	Attach(s *execution.Submission)
 	// WarnAboutRun is called when the run has ended.
 	WarnAboutRun()
 	Close()
@@ -48,17 +48,17 @@ type run struct {
 	target    *Target
 	ui        *output.UI
 	req       *request.Request // in a feed, it may have its own -j
-	in        target.Inputs
-	scratch   *target.Scratch
+	in        execution.Inputs
+	scratch   *execution.Scratch
 	transport transport
 
 	leavesOut bool // the run has become an orphan, whose {out} the next command commits
 }
 
-// NewRun implements [target.Target].
-func (t *Target) NewRun(in target.Inputs) target.Run {
+// NewRun implements [execution.Target].
+func (t *Target) NewRun(in execution.Inputs) execution.Run {
 	req := in.Work.Request
-	r := &run{target: t, ui: t.env.UI, req: req, in: in, scratch: target.NewScratch(req)}
+	r := &run{target: t, ui: t.env.UI, req: req, in: in, scratch: execution.NewScratch(req)}
 	if req.OnCopies() {
 		r.transport = copies.New(r.ui, t.client, in, r.scratch)
 	} else {
@@ -67,7 +67,7 @@ func (t *Target) NewRun(in target.Inputs) target.Run {
 	return r
 }
 
-func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s target.Settings, err error) {
+func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s execution.Settings, err error) {
 	t := r.target
 	env, err := r.req.ForwardedEnv()
 	if err != nil {
@@ -83,7 +83,7 @@ func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s target.Set
 	if err != nil {
 		return s, err
 	}
-	return target.Settings{Driver: t.capacity.driver, Configure: func(job *sheaf.Job) {
+	return execution.Settings{Driver: t.capacity.driver, Configure: func(job *sheaf.Job) {
 		job.Task.Resources = t.capacity.need
 		t.adapt(job, r.req.Tasks.Jobs, env)
 		configure(job)
@@ -96,7 +96,7 @@ func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s target.Set
 	}}, nil
 }
 
-func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow target.FollowFunc) (target.Result, error) {
+func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow execution.FollowFunc) (execution.Result, error) {
 	if r.in.Checkpoints.IsShared() {
 		r.in.Checkpoints.UseInPlace(job)
 	}
@@ -105,11 +105,11 @@ func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow target.FollowF
 	keeper := copies.NewKeeper(ctx, r.ui, r.target.client)
 	defer keeper.Close()
 	if err := keeper.Resolve(ctx, job, copies.Progress(r.ui)); err != nil {
-		return target.Result{}, err
+		return execution.Result{}, err
 	}
 	if r.req.OnCopies() && r.req.On.Remote { // the archive of -image
 		if err := keeper.ResolvePrograms(ctx, job, copies.Progress(r.ui)); err != nil {
-			return target.Result{}, err
+			return execution.Result{}, err
 		}
 	}
 	if !r.req.Remote.Detach {
@@ -118,11 +118,11 @@ func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow target.FollowF
 	if r.target.temporary != nil {
 		return r.executeTemporary(ctx, api.SubmitRequest{ID: id, Job: *job}, follow)
 	}
-	return target.Result{}, r.executeStanding(ctx, api.SubmitRequest{ID: id, Job: *job}, follow)
+	return execution.Result{}, r.executeStanding(ctx, api.SubmitRequest{ID: id, Job: *job}, follow)
 }
 
 // executeTemporary runs a job on a cluster whose runs end with it.
-func (r *run) executeTemporary(ctx context.Context, req api.SubmitRequest, follow target.FollowFunc) (result target.Result, err error) {
+func (r *run) executeTemporary(ctx context.Context, req api.SubmitRequest, follow execution.FollowFunc) (result execution.Result, err error) {
 	nodes, checkpoints := r.target.temporary, r.in.Checkpoints
 	if r.req.Remote.SharedFS {
 		tracker := orphan.Open(r.in.State.Dir)
@@ -148,7 +148,7 @@ func (r *run) executeTemporary(ctx context.Context, req api.SubmitRequest, follo
 }
 
 // executeStanding runs a job on a cluster that outlives this command. It leaves what the next command needs to deal with the run.
-func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow target.FollowFunc) error {
+func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow execution.FollowFunc) error {
 	t, state, out := r.target, r.in.State, r.in.Out.Dir
 	tracker := orphan.Open(state.Dir)
 	tracker.StopEarlier(ctx, t.env, t.namespace())
@@ -174,7 +174,7 @@ func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow
 		r.leavesOut = true
 	}
 	if err != nil && !wasUnsent {
-		stopErr := target.Stop(ctx, t.client, string(req.ID))
+		stopErr := execution.Stop(ctx, t.client, string(req.ID))
 		if stopErr != nil && sheaf.ClassOf(stopErr) != sheaf.Denied {
 			r.ui.Warnf("run %s may continue: %v\nagent job stop %s", req.ID, stopErr, t.env.Conn.RunArgs(req.ID))
 			return err
@@ -185,7 +185,7 @@ func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow
 }
 
 // submitAndFollow reports whether the cluster is known to have accepted the run.
-func (r *run) submitAndFollow(ctx context.Context, req api.SubmitRequest, follow target.FollowFunc) (accepted bool, err error) {
+func (r *run) submitAndFollow(ctx context.Context, req api.SubmitRequest, follow execution.FollowFunc) (accepted bool, err error) {
 	t, id := r.target, string(req.ID)
 	reply, err := t.submit(ctx, req)
 	if err != nil {
@@ -196,7 +196,7 @@ func (r *run) submitAndFollow(ctx context.Context, req api.SubmitRequest, follow
 		return true, r.printDetached(reply.Run)
 	}
 
-	s := target.Submission{Client: t.client, ID: id, BeforeStop: func(ctx context.Context) { r.flush(ctx, id) }}
+	s := execution.Submission{Client: t.client, ID: id, BeforeStop: func(ctx context.Context) { r.flush(ctx, id) }}
 	if r.in.Work.HoldsStdout() {
 		s.Spool = func() (string, error) { return r.scratch.Path("log-") }
 	}
@@ -217,7 +217,7 @@ func (r *run) submitAndFollow(ctx context.Context, req api.SubmitRequest, follow
 func (r *run) flush(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
-	err := target.Evict(ctx, r.target.client, id)
+	err := execution.Evict(ctx, r.target.client, id)
 	if err != nil && !errors.Is(ctx.Err(), context.Canceled) { // the follower cancels it at the end of the run
 		r.ui.Warnf("some tasks have not reported their end: if they have just succeeded, their results are discarded")
 	}

@@ -1,6 +1,6 @@
-// Package target defines where the tasks of `agent run` execute. The packages below it are the values of -on, and the parts that those
+// Package execution defines where the tasks of `agent run` execute. The packages below it are the values of -on, and the parts that those
 // share.
-package target
+package execution
 
 import (
 	"context"

@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/delivery"
@@ -37,8 +37,8 @@ const (
 type Transport struct {
 	ui      *output.UI
 	client  *api.Client
-	in      target.Inputs
-	scratch *target.Scratch
+	in      execution.Inputs
+	scratch *execution.Scratch
 
 	// Describe sets these, as far as it gets.
 	history  *project.History
@@ -49,7 +49,7 @@ type Transport struct {
 }
 
 // New returns the transport of a run.
-func New(ui *output.UI, client *api.Client, in target.Inputs, temp *target.Scratch) *Transport {
+func New(ui *output.UI, client *api.Client, in execution.Inputs, temp *execution.Scratch) *Transport {
 	return &Transport{ui: ui, client: client, in: in, scratch: temp}
 }
 
@@ -199,7 +199,7 @@ func destinationName(req *request.Request) string {
 }
 
 // Attach makes a submission download the files of its partitions, and move them into place.
-func (t *Transport) Attach(s *target.Submission) {
+func (t *Transport) Attach(s *execution.Submission) {
 	d := downloader{client: t.client, run: s.ID, layout: t.receiver.layout, out: t.in.Out.Dir, scratch: t.scratch,
 		isFetching: &t.reporter.isFetching,
 		exactModes: workload.CallerUmask == workload.UsualUmask || needsUmask(t.in.Work, workload.CallerUmask)}

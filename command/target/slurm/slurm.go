@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/command/run/execution"
+	"github.com/sheaf-run/agent/command/run/execution/cluster"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/target/cluster"
-	"github.com/sheaf-run/agent/command/run/target/temporary"
+	"github.com/sheaf-run/agent/command/target/temporary"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -18,13 +18,13 @@ import (
 const name = "slurm"
 
 // Kind adds the flags of this target, and returns its row.
-func Kind(set *pflag.FlagSet) target.Kind {
+func Kind(set *pflag.FlagSet) execution.Kind {
 	f := new(flags)
 	f.bind(set)
-	return target.Kind{
+	return execution.Kind{
 		Traits: request.Traits{Name: name, Remote: true, SharedFS: true, Inherits: true},
 		Flags:  []string{"nodes", "walltime", "sbatch", "advertise"},
-		New: func(env target.Env, req *request.Request, _ string) (target.Target, error) {
+		New: func(env execution.Env, req *request.Request, _ string) (execution.Target, error) {
 			if err := f.check(req.Failure.Timeout); err != nil {
 				return nil, err
 			}
@@ -40,7 +40,7 @@ func Kind(set *pflag.FlagSet) target.Kind {
 
 // slurmTarget is a temporary cluster that knows its size before it has nodes, and releases them as soon as a command's run has ended.
 type slurmTarget struct {
-	env      target.Env
+	env      execution.Env
 	cluster  *cluster.Target
 	supplier *supplier
 }
@@ -57,7 +57,7 @@ func (t *slurmTarget) Concurrency() int {
 	return max(p.Max*(p.Node.Cores/req.Tasks.Cores), 1)
 }
 
-func (t *slurmTarget) NewRun(in target.Inputs) target.Run {
+func (t *slurmTarget) NewRun(in execution.Inputs) execution.Run {
 	if in.Work.Request.Feed { // its runs share the nodes
 		return t.cluster.NewRun(in)
 	}
@@ -74,11 +74,11 @@ func (t *slurmTarget) NewRun(in target.Inputs) target.Run {
 
 // lastRun is a run after which the nodes stop, because its tasks write to directories that are removed next.
 type lastRun struct {
-	target.Run
+	execution.Run
 	owner *slurmTarget
 }
 
-func (r lastRun) Execute(ctx context.Context, job *sheaf.Job, follow target.FollowFunc) (target.Result, error) {
+func (r lastRun) Execute(ctx context.Context, job *sheaf.Job, follow execution.FollowFunc) (execution.Result, error) {
 	defer r.owner.env.Linger(ctx)()
 	defer r.owner.cluster.StopNodes()
 	return r.Run.Execute(ctx, job, follow)

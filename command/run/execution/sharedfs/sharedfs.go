@@ -11,9 +11,9 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/run/checkpoint"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
@@ -36,11 +36,11 @@ type Transport struct {
 	work        *workload.Work
 	out         *place.Out
 	checkpoints *checkpoint.Store
-	scratch     *target.Scratch
+	scratch     *execution.Scratch
 }
 
 // New returns the transport of a run.
-func New(ui *output.UI, in target.Inputs, temp *target.Scratch) *Transport {
+func New(ui *output.UI, in execution.Inputs, temp *execution.Scratch) *Transport {
 	return &Transport{ui: ui, work: in.Work, out: in.Out, checkpoints: in.Checkpoints, scratch: temp}
 }
 
@@ -101,7 +101,7 @@ func (t *Transport) writePieces(ctx context.Context) error {
 }
 
 // Attach makes a submission commit the {out} of its tasks. They have written all other files to their places.
-func (t *Transport) Attach(s *target.Submission) {
+func (t *Transport) Attach(s *execution.Submission) {
 	s.Files = receiver{t.work, t.out}
 	s.Written = func(e api.Ended) string {
 		if e.Attempt != 1 || t.work.Plan == nil || t.out.Dir.ForBucket { // Receive has more to do for those
@@ -129,7 +129,7 @@ func (r receiver) NoteEnd(e api.Ended, _ *deps.Trace) error {
 	return nil
 }
 
-func (r receiver) Receive(e api.Ended) (receipt target.Receipt, err error) {
+func (r receiver) Receive(e api.Ended) (receipt execution.Receipt, err error) {
 	if !r.work.Command.UsesOut() {
 		return receipt, nil
 	}

@@ -5,19 +5,19 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/command/job/upload"
-	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // sharedAgent is the agent of a feed, whose runs share their workers. The first run starts it, and it lasts until close.
 type sharedAgent struct {
 	once    sync.Once
-	first   target.Submission
+	first   execution.Submission
 	err     error  // why it did not start
 	release func() // nil unless it was started
 }
 
-func (a *sharedAgent) execute(ctx context.Context, r *run, job *sheaf.Job, follow target.FollowFunc) error {
+func (a *sharedAgent) execute(ctx context.Context, r *run, job *sheaf.Job, follow execution.FollowFunc) error {
 	isFirst := false
 	a.once.Do(func() {
 		isFirst = true
@@ -37,12 +37,12 @@ func (a *sharedAgent) execute(ctx context.Context, r *run, job *sheaf.Job, follo
 	if err != nil {
 		return err
 	}
-	return follow(ctx, target.Submission{Client: client, ID: string(reply.Run.ID), Files: receiver{r.out}})
+	return follow(ctx, execution.Submission{Client: client, ID: string(reply.Run.ID), Files: receiver{r.out}})
 }
 
 // start returns when the first job is submitted, or cannot be.
 func (a *sharedAgent) start(ctx context.Context, r *run, job *sheaf.Job) {
-	submitted := make(chan target.Submission, 1)
+	submitted := make(chan execution.Submission, 1)
 	closed, stopped := make(chan struct{}), make(chan struct{})
 	a.release = func() {
 		close(closed)
@@ -51,7 +51,7 @@ func (a *sharedAgent) start(ctx context.Context, r *run, job *sheaf.Job) {
 	var err error
 	go func() {
 		defer close(stopped)
-		err = r.executeOnNewAgent(ctx, job, func(_ context.Context, s target.Submission) error {
+		err = r.executeOnNewAgent(ctx, job, func(_ context.Context, s execution.Submission) error {
 			s.BeforeStop = nil // other runs continue on this agent
 			submitted <- s
 			<-closed

@@ -16,10 +16,10 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/command/run/execution"
+	"github.com/sheaf-run/agent/command/run/execution/cluster"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/target/cluster"
-	"github.com/sheaf-run/agent/command/run/target/temporary"
+	"github.com/sheaf-run/agent/command/target/temporary"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -42,22 +42,22 @@ const (
 )
 
 // Kind adds the flags of this target, and returns its row.
-func Kind(flags *pflag.FlagSet) target.Kind {
+func Kind(flags *pflag.FlagSet) execution.Kind {
 	binaries := flags.StringArray("agent-binary", nil,
 		"with -on ssh, -on kubernetes or -via: the agent's `FILE` for hosts of another architecture; may be repeated")
 	hostCache := flags.String("host-cache", "",
 		"with -on ssh: hosts keep the files that they get in this `PATH`, below their home unless it is absolute")
-	return target.Kind{
+	return execution.Kind{
 		Traits:   request.Traits{Name: "ssh", Remote: true},
 		Argument: "HOST,HOST",
 		Flags:    []string{"agent-binary", "host-cache"},
-		New: func(env target.Env, req *request.Request, hosts string) (target.Target, error) {
+		New: func(env execution.Env, req *request.Request, hosts string) (execution.Target, error) {
 			return newTarget(env, req, hosts, *binaries, *hostCache)
 		},
 	}
 }
 
-func newTarget(env target.Env, req *request.Request, hosts string, binaries []string, hostCache string) (target.Target, error) {
+func newTarget(env execution.Env, req *request.Request, hosts string, binaries []string, hostCache string) (execution.Target, error) {
 	s := &supplier{ui: env.UI, req: req, hostCache: hostCache, hosts: strings.Split(hosts, ",")}
 	if err := sheaf.CheckSSHHosts(s.hosts); err != nil {
 		return nil, exit.Usagef("-on %q: %s", "ssh:"+hosts, phrase.WithHint(err))

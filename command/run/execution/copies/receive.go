@@ -13,10 +13,10 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/returned"
-	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/runpath"
@@ -39,7 +39,7 @@ type receiver struct {
 	nearPiece bool              // a task has returned a file in piecesDir
 }
 
-func newReceiver(in target.Inputs, l layout, tasks []returned.Task, keeper *upload.Keeper) *receiver {
+func newReceiver(in execution.Inputs, l layout, tasks []returned.Task, keeper *upload.Keeper) *receiver {
 	return &receiver{work: in.Work, out: in.Out, layout: l, tasks: tasks, keeper: keeper, files: returned.NewReceiver(l.tree, in.OnReturn),
 		missed: l.tree.NewMissed(runpath.NewScope(in.Work.Request.Resume.Ignore)), deleted: map[string]int{}}
 }
@@ -52,7 +52,7 @@ func (r *receiver) NoteEnd(e api.Ended, trace *deps.Trace) error {
 }
 
 // Receive moves the files of a partition into place: all of them, or none if one would destroy something.
-func (r *receiver) Receive(e api.Ended) (receipt target.Receipt, err error) {
+func (r *receiver) Receive(e api.Ended) (receipt execution.Receipt, err error) {
 	d := r.downloads[e.Partition]
 	defer delete(r.downloads, e.Partition)
 	defer d.discard()

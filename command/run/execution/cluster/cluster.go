@@ -9,18 +9,18 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/target/temporary"
+	"github.com/sheaf-run/agent/command/target/temporary"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Kind returns the row of the cluster that the connection flags select.
-func Kind(*pflag.FlagSet) target.Kind {
-	return target.Kind{
+func Kind(*pflag.FlagSet) execution.Kind {
+	return execution.Kind{
 		Traits: request.Traits{Name: "cluster", Remote: true, Standing: true, MayHavePods: true},
-		New: func(env target.Env, req *request.Request, _ string) (target.Target, error) {
+		New: func(env execution.Env, req *request.Request, _ string) (execution.Target, error) {
 			return &Target{env: env, req: req}, nil
 		},
 	}
@@ -28,7 +28,7 @@ func Kind(*pflag.FlagSet) target.Kind {
 
 // Target runs tasks on the nodes of a cluster.
 type Target struct {
-	env       target.Env
+	env       execution.Env
 	req       *request.Request
 	temporary *temporary.Cluster // nil for a standing cluster
 
@@ -38,7 +38,7 @@ type Target struct {
 }
 
 // NewTemporary returns a target whose cluster lasts until Close.
-func NewTemporary(env target.Env, req *request.Request, opts temporary.Options) *Target {
+func NewTemporary(env execution.Env, req *request.Request, opts temporary.Options) *Target {
 	return &Target{env: env, req: req, temporary: temporary.New(env, opts)}
 }
 
@@ -63,7 +63,7 @@ func (t *Target) connect(ctx context.Context, jobs []*sheaf.Job) (err error) {
 	return err
 }
 
-// Close implements [target.Target].
+// Close implements [execution.Target].
 func (t *Target) Close() {
 	if t.temporary != nil {
 		t.temporary.Close()
@@ -73,7 +73,7 @@ func (t *Target) Close() {
 // StopNodes returns when the nodes of a temporary cluster are gone.
 func (t *Target) StopNodes() { t.temporary.StopNodes() }
 
-// Concurrency implements [target.Target].
+// Concurrency implements [execution.Target].
 func (t *Target) Concurrency() int { return max(t.capacity.slots, 1) }
 
 func (t *Target) namespace() string {
