@@ -29,6 +29,8 @@ type JoinOptions struct {
 	// InPlace makes it the client of a command with which it shares its files. Tasks inherit the variables of this process, and may read
 	// what its user may. It stops them and exits when the command is gone.
 	InPlace bool
+	// Isolate gives the tasks of such a client only the variables and files of their job, as on a cluster.
+	Isolate bool
 	// UserSources lets tasks read buckets and web servers with the settings of this process's user. InPlace implies it.
 	UserSources bool
 	// HostCache, if set, has a directory for each host, in which fetched files outlive the client.

@@ -8,11 +8,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/run/request"
-
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 )
@@ -44,7 +42,7 @@ func normalizeArgs(c *cobra.Command, args []string) []string {
 		}
 		i++
 		next, _ := flagName(args[i])
-		_, takesOptions := f.Annotations[request.TakesOptions]
+		_, takesOptions := f.Annotations[target.TakesOptions]
 		if c.Flag(next) != nil && !takesOptions {
 			// The value was forgotten, as in -o -flat. Without the remaining arguments, pflag reports that.
 			return normalized

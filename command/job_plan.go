@@ -12,6 +12,8 @@ import (
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/job/plan"
 	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/command/runner"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -19,7 +21,8 @@ import (
 )
 
 func jobPlan(e *env) *cobra.Command {
-	b := newBuilder(e)
+	r := newRunner(e)
+	b := r.Builder
 	var n int
 	var diff bool
 	c := newCommand("plan FILE", "Show what a job would run",
@@ -30,7 +33,7 @@ func jobPlan(e *env) *cobra.Command {
 		func(c *cobra.Command, args []string) error {
 			job, err := b.Load(c.Context(), args[0])
 			if file, ok := errors.AsType[*flagjob.PipelineError](err); ok {
-				return planPipeline(e, b, c, args[0], file.Jobs)
+				return planPipeline(e, r, c, args[0], file.Jobs)
 			}
 			if err != nil {
 				return err
@@ -83,6 +86,26 @@ func inputPreview(e *env) *cobra.Command {
 	return c
 }
 
+// planPipeline shows what the jobs of a file would run: on the cluster, or without one in `agent run FILE`.
+func planPipeline(e *env, r *runner.Runner, c *cobra.Command, file string, jobs []*sheaf.Job) error {
+	ignored.Pipeline.Warn(e.ui, c)
+	local, err := plansLocally(c.Context(), e.ui, e.conn)
+	if err != nil {
+		return err
+	}
+	r.File, r.DryRun = file, true
+	if !local {
+		warnNamespaceFlag(e, c, jobs[0])
+		applyNamespace(e, r.Builder, jobs[0])
+		return r.Run(c.Context(), target.Standing{Env: r.Env}, jobs)
+	}
+	r.Style, r.On = runner.Shell, target.LocalTraits
+	if jobs, err = r.Load(c.Context()); err != nil {
+		return err
+	}
+	return r.Run(c.Context(), target.Local{Env: r.Env}, jobs)
+}
+
 // withPlanner calls use with a planner for the job's home region. If no address is configured and no agent responds at the default
 // one, it starts a temporary agent.
 func withPlanner(ctx context.Context, e *env, b *flagjob.Builder, job *sheaf.Job, use func(*plan.Planner) error) error {
@@ -108,7 +131,7 @@ func withPlanner(ctx context.Context, e *env, b *flagjob.Builder, job *sheaf.Job
 	if p.Client, err = e.conn.HomeClient(ctx, job); err != nil {
 		return err
 	}
-	if err := upload.Resolve(ctx, p.Client, job, upload.Printers(e.ui.Stderr)); err != nil { // clients list the files
+	if err := upload.Resolve(ctx, p.Client, job, upload.Printers(e.ui)); err != nil { // clients list the files
 		return err
 	}
 	return use(p)

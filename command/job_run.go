@@ -2,99 +2,189 @@ package command
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/pipeline"
-	"github.com/sheaf-run/agent/command/job/submit"
+	"github.com/sheaf-run/agent/command/runner"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+const jobRunHelp = `Submits a jobspec (- reads stdin), shows the run's progress, and exits with its outcome. Ctrl-C detaches: the run continues.
+-local needs no cluster: it starts a temporary agent for the run, and Ctrl-C cancels it. -on ssh:HOST,HOST, -on slurm and
+-on kubernetes do the same with other machines, and send them what the job needs.
+Without a file, flags and a command define the job.
+A file may have several jobs: all of them are submitted, or none.
+With a file, flags override it: -input replaces the input with the same mount, -output and -env those with the same name.
+
+`
+
+// pipelineFlags are the flags of `agent job run` that apply to a file with several jobs, besides those of agents and targets.
+var pipelineFlags = []string{"var", "var-file", "param", "only", "local", "on", "upload", "image", "j", "o", "detach", "hold", "rerun",
+	"timeout", "namespace", "json", "t", "q"}
+
+// jobRunCommand is `agent job run`.
+type jobRunCommand struct {
+	*runner.Runner
+	env              *env
+	targets          *target.Flags
+	local, printOnly bool
+}
+
 func jobRun(e *env) *cobra.Command {
-	r := newSubmitter(e)
-	var only []string
-	c := newCommand("run FILE | run [-image IMG|-wasm FILE] [flags] -- CMD...", "Run a job",
-		"Submits a jobspec (- reads stdin), shows the run's progress, and exits with its outcome. Ctrl-C detaches: the run continues.\n"+
-			"-local needs no cluster: it starts a temporary agent for the run, and Ctrl-C cancels it. Without a file, flags and a "+
-			"command define the job.\n"+
-			"A file may have several jobs: all of them are submitted, or none.\n"+
-			"With a file, flags override it: -input replaces the input with the same mount, -output and -env those with the same name.\n\n"+
-			flagjob.PlaceholderHelp,
-		func(c *cobra.Command, args []string) error {
-			ctx, b := c.Context(), r.Builder
-			switch {
-			case r.Local && r.Hold:
-				return exit.Usagef("-local and -hold cannot be combined: nobody could release the run")
-			case r.Local && r.Detach:
-				return exit.Usagef("-local and -detach cannot be combined: a local run ends with its command")
-			}
-			b.ResultDir, b.Local = r.Dir, r.Local
-			job, err := b.Build(c, args)
-			if file, ok := errors.AsType[*flagjob.PipelineError](err); ok {
-				return runPipeline(e, r, c, file.Jobs, only)
-			}
-			if err != nil {
-				return err
-			}
-			if _, err := pipeline.Select([]*sheaf.Job{job}, only); err != nil {
-				return err
-			}
-			if err := r.CheckFlags(c); err != nil {
-				return err
-			}
-			b.WarnFlags(c, job)
-			warnNamespaceFlag(e, c, job)
-			r.WarnJobFlags(c, job)
-			b.WarnJob(job)
-			if !r.Local {
-				applyNamespace(e, b, job)
-				if job.Namespace != sheaf.DefaultNamespace { // further requests have to find the run
-					e.conn.Flags.Namespace = job.Namespace
-				}
-			}
-			if r.PrintOnly {
-				return b.Print(job)
-			}
-			defer b.WarnUnreadStdin() // deferred, so that a program that pipes into this one has had time to write
-			if r.Local {
-				flagjob.InheritPath(job)
-			} else if b.FromFlags() {
-				b.WarnShadowedProgram(&job.Task)
-			}
-			if job.Stands() {
-				return r.SubmitStanding(c, job)
-			}
-			if job, err = b.Params.Apply(job); err != nil {
-				return err
-			}
-			if err := r.CheckResultDir(job); err != nil {
-				return err
-			}
-			if r.Local {
-				return r.RunLocal(ctx, job)
-			}
-			return r.RunOnCluster(ctx, job)
-		})
+	j := &jobRunCommand{Runner: newRunner(e), env: e}
+	c := newCommand("run FILE | run [-image IMG|-wasm FILE] [flags] -- CMD...", "Run a job", jobRunHelp+flagjob.PlaceholderHelp, j.run)
 	c.Args = nil
 	c.Example = "  agent job run job.hcl -o result\n" +
+		"  agent job run -on ssh:gpu1,gpu2 job.hcl -o result\n" +
 		"  agent job run -local -count 3 -- sh -c 'echo Partition=$SHEAF_PARTITION_INDEX'\n" +
 		"  agent job run -local -input ./logs:/in -glob '/**/*.log' -each -- sha256sum {}\n" +
 		"  agent job run -local -sweep lr=0.1,0.01 -sweep seed=1..20 -- ./train.py --lr {lr} --seed {seed}\n" +
 		"  agent job run -image docker.io/library/alpine:3 -input ./data:/in -glob '/*.csv' -- sh -c 'wc -l /in/*'"
-	r.Builder.Bind(c)
+	j.Command = c
+	j.Builder.Bind(c)
 	f := c.Flags()
-	r.Bind(f)
-	f.BoolVar(&r.Local, "local", false, "start a temporary agent for this run")
-	f.BoolVar(&r.PrintOnly, "print", false, "print the jobspec instead of running it")
-	f.BoolVar(&r.Flat, "flat", false, "with -o, "+flatHelp)
-	f.BoolVar(&r.Unordered, "unordered", false, "print the output of each partition when it ends, not in the order of partitions")
-	f.BoolVar(&r.Now, "now", false, "for a job with a schedule: start a run now, too")
-	f.StringArrayVar(&only, "only", nil, "of a file with several jobs, run this `JOB` and those that it needs")
+	j.Bind(f)
+	j.targets = target.Bind(f, "", targets...)
+	f.BoolVar(&j.local, "local", false, "start a temporary agent for this run")
+	f.BoolVar(&j.printOnly, "print", false, "print the jobspec instead of running it")
+	f.BoolVar(&j.Flat, "flat", false, "with -o, "+flatHelp)
+	f.BoolVar(&j.Unordered, "unordered", false, "print the output of each partition when it ends, not in the order of partitions")
+	f.BoolVar(&j.Now, "now", false, "for a job with a schedule: start a run now, too")
+	f.StringArrayVar(&j.Only, "only", nil, "of a file with several jobs, run this `JOB` and those that it needs")
 	return c
 }
 
-func newSubmitter(e *env) *submit.Submitter {
-	return &submit.Submitter{UI: e.ui, Conn: e.conn, Builder: newBuilder(e), Start: e.withAgent}
+func (j *jobRunCommand) run(c *cobra.Command, args []string) error {
+	kind, argument, err := j.selectTarget(c)
+	if err != nil {
+		return err
+	}
+	b := j.Builder
+	job, err := b.Build(c, args)
+	jobs := []*sheaf.Job{job}
+	if file, ok := errors.AsType[*flagjob.PipelineError](err); ok {
+		jobs, err = file.Jobs, j.checkPipeline(c, file.Jobs)
+	} else if err == nil {
+		err = j.checkJob(c, job)
+	}
+	if err != nil {
+		return err
+	}
+	warnNamespaceFlag(j.env, c, jobs[0])
+	if j.On.Standing {
+		applyNamespace(j.env, b, jobs[0])
+	}
+	if j.printOnly {
+		b.ApplyImage(job)
+		return b.Print(job)
+	}
+	if !j.On.Standing {
+		if jobs[0].Stands() {
+			return exit.Usagef("%s ends with its run, so nobody could keep the schedule of job %q\n"+
+				"submit it to a cluster, or leave periodic, trigger and on_request out", j.On.Flag(), jobs[0].Name)
+		}
+		selected, err := pipeline.Select(jobs, j.Only)
+		if err != nil {
+			return err
+		}
+		j.WarnTemporary(c, selected[len(selected)-1])
+		j.UI.Rewriter = nil // hints need no -region
+	}
+	defer b.WarnUnreadStdin() // deferred, so that a program that pipes into this one has had time to write
+
+	j.File, j.Uploads = b.Jobspec(), b.Upload && j.On.Remote
+	j.Jobs, _ = c.Flags().GetInt("j") // the builder defines the flag
+	t, err := kind.New(j.Env, target.Settings{Jobs: j.Jobs}, argument)
+	if err != nil {
+		return err
+	}
+	return j.Run(c.Context(), t, jobs)
+}
+
+// selectTarget applies -on and -local. Without them, the job goes to the standing cluster, whose nodes have its paths.
+func (j *jobRunCommand) selectTarget(c *cobra.Command) (kind target.Kind, argument string, err error) {
+	on, _ := c.Flags().GetString("on") // target.Bind defines the flag
+	switch {
+	case j.local && on != "" && on != target.LocalTraits.Name:
+		return kind, "", exit.Usagef("-local and -on cannot be combined\nkeep one of them")
+	case j.local:
+		kind = target.LocalKind(nil)
+	case on == "":
+		kind = target.StandingKind(nil)
+	default:
+		if kind, argument, err = j.targets.Selected(); err != nil {
+			return kind, "", err
+		}
+	}
+	j.On = kind.Traits
+	switch {
+	case !j.On.Standing && j.Hold:
+		return kind, "", exit.Usagef("%s and -hold cannot be combined: nobody could release the run", j.On.Flag())
+	case !j.On.Standing && j.Detach:
+		return kind, "", exit.Usagef("%s and -detach cannot be combined: its cluster ends with the command\n"+
+			"submit the job to a cluster, or start the command with nohup", j.On.Flag())
+	}
+	j.targets.WarnIgnored(j.Env, kind)
+	b := j.Builder
+	b.ResultDir, b.Local, b.AllowsImage = j.Dir, j.On.Local, j.On.MayHavePods
+	if hasOwnFiles := j.On.Remote && !j.On.SharedFS; on != "" && hasOwnFiles && (j.On.Standing || !j.printOnly) {
+		b.Upload = true
+	}
+	return kind, argument, nil
+}
+
+// checkJob checks the flags for a single job, and warns about its likely errors.
+func (j *jobRunCommand) checkJob(c *cobra.Command, job *sheaf.Job) error {
+	if _, err := pipeline.Select([]*sheaf.Job{job}, j.Only); err != nil {
+		return err
+	}
+	if j.printOnly {
+		ignored.Print.Warn(j.UI, c, connection.AgentFlags...)
+		if !j.On.Standing {
+			ignored.Print.Warn(j.UI, c, "on")
+			ignored.OnTarget.With(j.On.Flag()).Warn(j.UI, c, "namespace")
+		}
+	} else if err := j.CheckFlags(c); err != nil {
+		return err
+	}
+	b := j.Builder
+	b.WarnFlags(c, job)
+	j.WarnJobFlags(c, job)
+	b.WarnJob(job)
+	if j.On.Standing && b.FromFlags() && !j.printOnly {
+		b.WarnShadowedProgram(&job.Task)
+	}
+	return nil
+}
+
+// checkPipeline rejects the flags that do not apply to a file with several jobs.
+func (j *jobRunCommand) checkPipeline(c *cobra.Command, jobs []*sheaf.Job) (err error) {
+	allowed, stands := slices.Concat(pipelineFlags, connection.AgentFlags, j.targets.Names()), jobs[0].Stands() // then all do
+	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && stands && (f.Name == "now" || f.Name == "param") {
+			err = exit.Usagef("-%s applies to one start, but the file has %d standing jobs\n"+
+				"submit it without, and then run: %s", f.Name, len(jobs), j.StartCommand(jobs[0]))
+		} else if f.Changed && !slices.Contains(allowed, f.Name) {
+			err = exit.Usagef("-%s applies to one job, but the file has %d\nset it in the file, or declare a variable for -var", f.Name,
+				len(jobs))
+		}
+	})
+	if limit, _ := c.Flags().GetInt("j"); err == nil && c.Flags().Changed("j") && limit < 1 {
+		return exit.Usagef("-j %d: must be at least 1", limit)
+	}
+	if err != nil || stands {
+		return err
+	}
+	if j.On.Local {
+		ignored.OnTarget.With(j.On.Flag()).Warn(j.UI, c, "upload")
+	}
+	return j.CheckFlags(c)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/job/submit"
+	"github.com/sheaf-run/agent/command/runner"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -84,26 +84,14 @@ func briefStatus(s sheaf.RunStatus) string {
 }
 
 func jobWait(e *env) *cobra.Command {
-	r := newSubmitter(e)
-	c := runIDCommand(e, "wait JOB", "Wait until a run ends", "Waits until a run ends, and exits with its outcome.",
-		func(ctx context.Context, client *api.Client, run string) error {
-			ctx, cancel := r.WithTimeout(ctx)
-			defer cancel()
-			s, err := r.Watch(ctx, client, run)
-			if submit.TimedOut(ctx) {
-				return exit.Errorf(exit.TimedOut, "%s has not ended within %s", run, r.Timeout)
-			}
-			if err != nil {
-				return silenceInterrupt(ctx, err)
-			}
-			return r.Finish(ctx, client, s)
-		})
+	r := newRunner(e)
+	c := runIDCommand(e, "wait JOB", "Wait until a run ends", "Waits until a run ends, and exits with its outcome.", r.Wait)
 	c.Flags().DurationVar(&r.Timeout, "timeout", 0, "stop waiting after this time")
 	return withLocalRuns(e, c, func(ctx context.Context, record *localrun.Record) error {
-		ctx, cancel := r.WithTimeout(ctx)
+		ctx, cancel := runner.WithTimeout(ctx, r.Timeout, 0)
 		defer cancel()
 		err := printLocalStatus(ctx, e.ui, record, true, false)
-		if submit.TimedOut(ctx) {
+		if runner.TimedOut(ctx) {
 			return exit.Errorf(exit.TimedOut, "%s has not ended within %s", record.ID, r.Timeout)
 		}
 		return err

@@ -143,6 +143,7 @@ func poolJoin(e *env) *cobra.Command {
 	f.StringVar(&opts.HostCache, "host-cache", "", "keep fetched files for later clients, in a directory for this host below `DIR`")
 	f.BoolVar(&opts.InPlace, "in-place", false,
 		"for launchers: give tasks this process's variables and files, and stop when the command that made the token is gone")
+	f.BoolVar(&opts.Isolate, "isolate", false, "for launchers: with -in-place, give tasks only the variables of their job")
 	f.BoolVar(&opts.UserSources, "user-sources", false, "for launchers: let tasks read buckets and web servers with your own settings")
 	f.BoolVar(&stdio, "stdio", false, "for launchers: get the token and reach the server over stdin and stdout, and stop at end of file")
 	return c

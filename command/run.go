@@ -1,15 +1,10 @@
 package command
 
 import (
-	"context"
-	"os"
-	"os/signal"
-
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/run"
-	"github.com/sheaf-run/agent/command/run/execution"
+	"github.com/sheaf-run/agent/command/target"
 )
 
 const runHelp = `Runs a command once for each item, in parallel, in your directory and with your variables. It needs no cluster.
@@ -32,13 +27,6 @@ A command of one argument runs in bash. Values are always data, never code.
 With a jobspec instead of a command, it runs the jobs of that file, and of those only what changed. -o then writes DIR/JOB/OUTPUT/.`
 
 func agentRun(e *env) *cobra.Command {
-	env := execution.Env{UI: e.ui, Builder: newBuilder(e), WithAgent: e.withAgent, Conn: e.conn}
-	env.Linger = func(ctx context.Context) func() {
-		e.hostsAgent.Store(true)
-		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt) }) // a second Ctrl-C ends long downloads
-		return localagent.TerminateOnHangup()
-	}
-	env.Submit = newSubmitter(e).Send
 	c := newCommand("run [ITEM...] [flags] -- CMD... | run FILE", "Run a command on many files", runHelp, nil)
 	c.Args = nil
 	c.Annotations = map[string]string{takesPaths: "true"}
@@ -48,8 +36,7 @@ func agentRun(e *env) *cobra.Command {
 		"  find . -name '*.wav' | agent run -- ./transcribe {}\n" +
 		"  agent run -on ssh:gpu1,gpu2 'scans/*.nii' -o masks -- python segment.py {} {out}\n" +
 		"  agent run pipeline.hcl -o out"
-	env.Command = c
-	c.RunE = run.Bind(env)
+	c.RunE = run.Bind(e.targetEnv(c), target.Bind(c.Flags(), target.LocalTraits.Name, targets...))
 	showCommonFlags(c, "o resume prune done j n rows sweep group-by pipe image on via with env cores memory retries timeout detach dry-run")
 	return c
 }

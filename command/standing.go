@@ -72,7 +72,7 @@ func standingDelete(e *env) *cobra.Command {
 }
 
 func standingStart(e *env) *cobra.Command {
-	r := newSubmitter(e)
+	r := newRunner(e)
 	c := apiCommand(e, "start NAME", "Start a run of a standing job",
 		"Starts a run now, independently of the schedule and even if it is paused, and shows its progress.",
 		func(ctx context.Context, client *api.Client, name string) error {
@@ -85,7 +85,7 @@ func standingStart(e *env) *cobra.Command {
 					return err
 				}
 			}
-			return r.StartStanding(ctx, client, sheaf.Standing{Name: name})
+			return r.StartStanding(ctx, client, name)
 		})
 	c.PreRunE = func(c *cobra.Command, _ []string) error { return r.CheckFlags(c) }
 	r.Bind(c.Flags())

@@ -8,8 +8,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/localagent"
-	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -23,19 +23,15 @@ const (
 )
 
 // withPage calls run. With -ui it prints the address of the run's page, which every agent serves.
-func withPage(ctx context.Context, env execution.Env, req *request.Request, run func(execution.Env) error) error {
+func withPage(ctx context.Context, env target.Env, req *request.Request, run func(target.Env) error) error {
 	if !req.Output.Page || req.Output.DryRun {
 		return run(env)
 	}
 	ui, address, announcing := env.UI, "", env
 	showsList := req.Feed || req.Jobspec.File != "" || req.Background // there are several runs, or this process submits none
 	if !showsList {
-		announcing.Submit = func(ctx context.Context, client *api.Client, submission api.SubmitRequest) (api.SubmitReply, error) {
-			reply, err := env.Submit(ctx, client, submission)
-			if err == nil {
-				printPage(env, req, client.Address(), runPagePath+string(reply.Run.ID))
-			}
-			return reply, err
+		announcing.OnSubmit = func(client *api.Client, id sheaf.RunID) {
+			printPage(env, req, client.Address(), runPagePath+string(id))
 		}
 	}
 	if req.On.Standing {
@@ -73,7 +69,7 @@ func withPage(ctx context.Context, env execution.Env, req *request.Request, run 
 }
 
 // printPage prints the address of a view, with the namespace and the region if it is on a standing cluster.
-func printPage(env execution.Env, req *request.Request, address, path string) {
+func printPage(env target.Env, req *request.Request, address, path string) {
 	query := url.Values{}
 	if req.On.Standing {
 		conf := env.Conn.Config()
@@ -90,7 +86,7 @@ func printPage(env execution.Env, req *request.Request, address, path string) {
 
 // serveEndedRun starts the stopped agent again at its address, until ctx is done. It has no drivers, because nobody would collect the
 // outputs of a retry.
-func serveEndedRun(ctx context.Context, env execution.Env, address string) error {
+func serveEndedRun(ctx context.Context, env target.Env, address string) error {
 	last := statedir.FindLast()
 	if last == nil || last.Address != address {
 		return sheaf.NotFound.New("only the data of the last local run is kept")

@@ -9,39 +9,39 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/run/execution"
+	"github.com/sheaf-run/agent/command/run/execution/cluster"
+	"github.com/sheaf-run/agent/command/run/execution/local"
 	"github.com/sheaf-run/agent/command/run/feed"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
-	"github.com/sheaf-run/agent/command/target/containerd"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/command/term/ignored"
 )
 
-// Bind adds the flags to the command of env, and returns the function that runs it.
-func Bind(env execution.Env) func(c *cobra.Command, args []string) error {
-	flags, on := request.Bind(env.Command.Flags()), bindTargets(env.Command.Flags())
+// Bind adds the flags to the command of env, which has those of the targets, and returns the function that runs it.
+func Bind(env target.Env, on *target.Flags) func(c *cobra.Command, args []string) error {
+	flags := request.Bind(env.Command.Flags())
 	env.Builder.BindVariables(env.Command)
 	env.Builder.Params.Bind(env.Command)
 	return func(c *cobra.Command, args []string) error {
-		kind, argument, err := on.selected()
+		kind, argument, err := on.Selected()
 		if err != nil {
 			return err
 		}
-		req, err := flags.Parse(env.UI, c, args, kind.Traits, on.forJobspecs())
+		req, err := flags.Parse(env.UI, c, args, kind.Traits, on.Names())
 		if err != nil {
 			return err
 		}
-		on.warnIgnored(env, kind)
+		on.WarnIgnored(env, kind)
 		if req.Image.Driver == request.Containerd {
-			kind = containerd.Kind
+			kind = target.Containerd
 			req = req.WithTarget(kind.Traits)
 		}
 		if req.Tasks.StartInterval > 0 && !req.On.Local {
 			return exit.Usagef("-rate works only for tasks on this machine, and not under containerd\nlimit them with -j")
 		}
-		return withPage(c.Context(), env, req, func(env execution.Env) error {
-			return withStatus(c.Context(), env, req, func(ctx context.Context, env execution.Env) error {
+		return withPage(c.Context(), env, req, func(env target.Env) error {
+			return withStatus(c.Context(), env, req, func(ctx context.Context, env target.Env) error {
 				return explainLowSpace(req, run(ctx, env, req, kind, argument))
 			})
 		})
@@ -49,13 +49,13 @@ func Bind(env execution.Env) func(c *cobra.Command, args []string) error {
 }
 
 // run runs the jobs of a jobspec, a feed or a command on a target.
-func run(ctx context.Context, env execution.Env, req *request.Request, kind execution.Kind, argument string) error {
+func run(ctx context.Context, env target.Env, req *request.Request, kind target.Kind, argument string) error {
 	linger := env.Linger
 	if req.Feed { // it lingers once for all its runs
 		feed.EncodeRemedies(env.UI)
 		env.Linger = func(context.Context) func() { return func() {} }
 	}
-	t, err := kind.New(env, req, argument)
+	t, err := kind.New(env, req.Settings(), argument)
 	if err != nil {
 		return err
 	}
@@ -65,8 +65,7 @@ func run(ctx context.Context, env execution.Env, req *request.Request, kind exec
 		}
 	}
 	if req.Jobspec.File != "" {
-		ignored.Jobspec.Warn(env.UI, env.Command)
-		return t.RunJobspec(ctx)
+		return runJobspec(ctx, env, req, t)
 	}
 	if err := req.Resume.ListObjects(ctx); err != nil {
 		return err
@@ -77,16 +76,20 @@ func run(ctx context.Context, env execution.Env, req *request.Request, kind exec
 	}
 	calls := feed.NewCallLog(env.UI, req)
 	defer calls.Close() // once the target has stopped the workers
-	if !req.Output.DryRun {
-		if err := t.Open(ctx); err != nil {
-			return err
+	executor := cluster.New(env, req, t)
+	if req.On.Local {
+		executor = local.New(env, req)
+	}
+	serve := func() error {
+		req.WarnIgnoredOnTarget(env.UI, env.Command)
+		if req.Feed {
+			defer linger(ctx)()
+			return feed.Serve(ctx, env.UI, req, tools, executor, calls)
 		}
-		defer t.Close()
+		return runCommand(ctx, env, req, tools, executor)
 	}
-	req.WarnIgnoredOnTarget(env.UI, env.Command)
-	if req.Feed {
-		defer linger(ctx)()
-		return feed.Serve(ctx, env.UI, req, tools, t, calls)
+	if req.Output.DryRun {
+		return serve()
 	}
-	return runCommand(ctx, env, req, tools, t)
+	return executor.WhileOpen(ctx, serve)
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/sheaf-run/agent/command/job/localstatus"
-	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -18,7 +18,7 @@ const maxCommandBytes = 1 << 10
 
 // withStatus calls run while the command keeps its status file, through which `agent job` finds and stops it. With -detach it starts the
 // command again in the background instead, where it gets here a second time.
-func withStatus(ctx context.Context, env execution.Env, req *request.Request, run func(context.Context, execution.Env) error) error {
+func withStatus(ctx context.Context, env target.Env, req *request.Request, run func(context.Context, target.Env) error) error {
 	if req.Output.DryRun && !req.Remote.Detach {
 		ignored.DryRun.Warn(env.UI, env.Command)
 	}

@@ -142,7 +142,7 @@ func partOf(path string) (string, bool) {
 }
 
 // commandLayers are the layers below package command, from the bottom.
-var commandLayers = []string{"term", "admin", "job", "run", "via"}
+var commandLayers = []string{"term", "admin", "job", "target", "runner", "run", "via"}
 
 // commandLayer returns the index of a package's layer, or -1.
 func commandLayer(path string) int {

@@ -67,6 +67,14 @@ func (s *Settings) Config() api.Config {
 	return c
 }
 
+// Namespace returns the namespace of a job that names none.
+func (s *Settings) Namespace() string {
+	if name := s.Config().Namespace; name != "" && name != All {
+		return name
+	}
+	return sheaf.DefaultNamespace
+}
+
 // Client returns a client for the selected region.
 func (s *Settings) Client() (*api.Client, error) {
 	region := s.Config().Region

@@ -32,6 +32,11 @@ type Builder struct {
 	Env map[string]string
 	// Local means that the job runs on this machine, so a missing program is an error.
 	Local bool
+	// Upload means that the inputs, modules and image archives that are paths are on this machine, and travel with the job.
+	Upload bool
+	// Image is the value of -image beside a jobspec, which Build accepts if AllowsImage. The caller applies it after checking the scripts.
+	AllowsImage bool
+	Image       string
 	// Params holds the values of -param. They apply to one run, so the caller applies them.
 	Params Params
 
@@ -49,6 +54,8 @@ func (b *Builder) Bind(c *cobra.Command) {
 	b.BindVariables(c)
 	b.Params.Bind(c)
 	b.flags.bind(c)
+	c.Flags().BoolVar(&b.Upload, "upload", false,
+		"send the inputs, module and image archive that are paths from this machine to the cluster")
 	b.files.bind(c.Flags())
 	b.rows.bind(c)
 }
@@ -76,6 +83,9 @@ func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
 	dash := c.ArgsLenAtDash()
 	if dash == 0 && !b.FromFlags() && !isJobspec(args) {
 		b.flags.exec = true
+	}
+	if b.AllowsImage && b.flags.image != "" && dash < 0 && len(args) == 1 && isJobspec(args) {
+		b.Image, b.flags.image = absoluteImage(sheaf.TrimImageScheme(b.flags.image)), ""
 	}
 	var job *sheaf.Job
 	switch {
@@ -138,7 +148,7 @@ func (b *Builder) WarnFlags(c *cobra.Command, job *sheaf.Job) {
 		b.warnOverridden("input", f.inputs, func(s string) string { return path.Clean(s[strings.LastIndex(s, ":/")+1:]) })
 	}
 	if b.Local {
-		ignored.Local.Warn(b.UI, c, "upload")
+		ignored.OnTarget.With("-local").Warn(b.UI, c, "upload")
 	} else if !hasLocalFiles(job) {
 		ignored.NoLocalFiles.Warn(b.UI, c)
 	}

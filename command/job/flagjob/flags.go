@@ -27,7 +27,6 @@ type jobFlags struct {
 	jobspec     *jobspec.Source // that the flags override
 	image, wasm string
 	exec        bool
-	upload      bool
 	name        string
 	count       int
 	inputs      []string
@@ -56,7 +55,6 @@ func (f *jobFlags) bind(c *cobra.Command) {
 	flags.StringArrayVar(&f.inputs, "input", nil, "`SOURCE:MOUNT`, a folder or URL, and its path for the task")
 	flags.StringArrayVar(&f.with, "with", nil,
 		"give every partition all of `SOURCE[:MOUNT]`, a directory, file or URL; -glob ignores it; default mount: /NAME")
-	flags.BoolVar(&f.upload, "upload", false, "send the inputs, module and image archive that are paths from this machine to the cluster")
 	flags.StringVar(&f.glob, "glob", "", "split the inputs by this `GLOB`")
 	flags.StringVar(&f.basePath, "base-path", "", "`PATH` that the glob is relative to")
 	flags.IntVar(&f.batchSize, "batch-size", 0, "`N` files per partition")

@@ -36,7 +36,7 @@ func (b *Builder) Print(job *sheaf.Job) error {
 		return exit.Usagef("-print: file %q is too large for a jobspec\nprint the job without it, and add a file block with no content",
 			large[0].Path)
 	}
-	if b.flags.upload && len(upload.LocalPrograms(job)) > 0 {
+	if b.Upload && len(upload.LocalPrograms(job)) > 0 {
 		b.UI.Warn("a jobspec cannot upload its module or image archive\nrun it with -upload, too")
 	}
 	spec := jobspec.Write(job)

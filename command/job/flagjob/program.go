@@ -73,7 +73,7 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 			"each node runs its own file at this path")
 		return nil
 	}
-	if info.Size() > jobspec.MaxFileBytes && !b.flags.upload {
+	if info.Size() > jobspec.MaxFileBytes && !b.Upload {
 		t.Config["command"] = sheaf.EscapeTemplate(filepath.ToSlash(hostPath))
 		b.fileHints = append(b.fileHints, hostPath+" is too large to travel with the job: each node runs its own file at this path; "+
 			"-upload sends it")

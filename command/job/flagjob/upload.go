@@ -10,27 +10,24 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Uploads reports whether -upload is set, so that the job's modules and image archives are on this machine, too.
-func (b *Builder) Uploads() bool { return b.flags.upload }
-
 // ApplyUpload applies -upload to the inputs. Without it, it rejects paths that only Windows has.
 func (b *Builder) ApplyUpload(job *sheaf.Job) error {
 	paths := upload.LocalPrograms(job)
 	for i := range job.Inputs {
 		if in := &job.Inputs[i]; strings.HasPrefix(in.Source, "file://") && !in.Upload {
-			in.Upload = b.flags.upload
+			in.Upload = b.Upload
 			paths = append(paths, in.Source)
 		}
 	}
 	onWindows := func(source string) bool {
 		return runtime.GOOS == "windows" && (strings.Contains(upload.LocalPath(source), ":") || strings.Contains(source, "///UNC/"))
 	}
-	if i := slices.IndexFunc(paths, onWindows); i >= 0 && !b.flags.upload {
+	if i := slices.IndexFunc(paths, onWindows); i >= 0 && !b.Upload {
 		return exit.Usagef(
 			"%s is on this machine, but clients run on Linux\nadd -upload, or write a URL or a path that the clients can read",
 			upload.LocalPath(paths[i]))
 	}
-	if b.flags.upload && job.Multiregion != nil {
+	if b.Upload && job.Multiregion != nil {
 		return exit.Usagef(
 			"-upload: an upload belongs to one region, so a run over several regions cannot read it\ncopy the files to a bucket")
 	}

@@ -9,8 +9,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// StopEarlierRuns stops the runs that a killed command has left. The agent must belong to the pipeline's file alone.
-func (p *Pipeline) StopEarlierRuns(ctx context.Context) error {
+// StopEarlierRuns stops the runs that a killed command has left. The agent must belong to one file alone.
+func StopEarlierRuns(ctx context.Context, client *api.Client) error {
+	p := &Pipeline{Client: client}
 	runs, err := p.allRuns(ctx)
 	if err != nil {
 		return err

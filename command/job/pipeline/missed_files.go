@@ -7,74 +7,94 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // missedFile in the state has, by job, the files next to the jobspec that tasks have looked for although no script names them.
 const missedFile = "missed-files"
 
-// attachKnownFiles gives the jobs the files that they have missed in earlier commands, and returns the list.
-func (p *Pipeline) attachKnownFiles() map[string][]string {
-	known := map[string][]string{}
-	if p.StateDir == "" {
-		return known
-	}
-	if data, err := os.ReadFile(filepath.Join(p.StateDir, missedFile)); err == nil {
-		_ = json.Unmarshal(data, &known) // without the list, the jobs find it again
-	}
-	for _, job := range p.Jobs {
-		known[job.Name] = p.Builder.AttachMissed(job, known[job.Name])
-	}
-	return known
+// MissedFiles lets a job whose tasks have missed files run once more with those, and so the jobs after it. A nil value does nothing.
+type MissedFiles struct {
+	builder *flagjob.Builder
+	path    string // of missedFile; "" without a state
+
+	known     map[string][]string      // by job
+	completed map[string]bool          // the jobs that have got further files in this command
+	kept      map[string]sheaf.RunStub // by job: the runs that the next submission does not repeat
+	traces    map[sheaf.RunID]*traceReport
 }
 
-func (p *Pipeline) saveKnownFiles(known map[string][]string) {
-	data, _ := json.Marshal(known) // only strings
-	if p.StateDir != "" {
-		_ = os.WriteFile(filepath.Join(p.StateDir, missedFile), data, 0o600) // as above
+// AttachKnownFiles gives jobs the files that they have missed in earlier commands. b has loaded them. state may be nil.
+func AttachKnownFiles(b *flagjob.Builder, jobs []*sheaf.Job, state *statedir.Dir) *MissedFiles {
+	m := &MissedFiles{builder: b, known: map[string][]string{}, completed: map[string]bool{}, kept: map[string]sheaf.RunStub{},
+		traces: map[sheaf.RunID]*traceReport{}}
+	if state == nil {
+		return m
+	}
+	m.path = filepath.Join(state.Path, missedFile)
+	if data, err := os.ReadFile(m.path); err == nil {
+		_ = json.Unmarshal(data, &m.known) // without the list, the jobs find it again
+	}
+	for _, job := range jobs {
+		m.known[job.Name] = b.AttachMissed(job, m.known[job.Name])
+	}
+	return m
+}
+
+func (m *MissedFiles) save() {
+	data, _ := json.Marshal(m.known) // only strings
+	if m.path != "" {
+		_ = os.WriteFile(m.path, data, 0o600) // without the list, the jobs find it again
 	}
 }
 
-// runToEnd submits the jobs and follows them. A job whose tasks have missed files runs once more with those, and so do the jobs after it.
-// submitted is called after each submission.
-func (p *Pipeline) runToEnd(ctx context.Context, send func(api.SubmitRequest) (api.SubmitReply, error),
-	submitted func()) ([]sheaf.RunSummary, error) {
-	known, completed := p.attachKnownFiles(), map[string]bool{}
-	p.traces = map[sheaf.RunID]*traceReport{}
-	for kept := map[string]sheaf.RunStub{}; ; {
-		if err := p.submit(ctx, false, send, kept); err != nil {
-			return nil, err
-		}
-		submitted()
-		runs, err := p.Watch(ctx)
-		if err != nil {
-			return nil, err
-		}
-		clear(kept)
-		for i, job := range p.Jobs {
-			s := runs[i]
-			if p.traces[s.ID] == nil {
-				if p.traces[s.ID], err = p.readTraces(ctx, job, s); err != nil {
-					return nil, err
-				}
-			}
-			var added []string
-			if !completed[job.Name] {
-				added = p.Builder.AttachMissed(job, p.traces[s.ID].missed.Paths())
-			}
-			if len(added) > 0 {
-				known[job.Name], completed[job.Name] = append(known[job.Name], added...), true
-			} else if !p.awaitsRerun(job, kept) {
-				kept[job.Name] = s.RunStub
-			}
-		}
-		if len(kept) == len(p.Jobs) {
-			return runs, nil
-		}
-		p.saveKnownFiles(known)
+func (m *MissedFiles) keptRun(job *sheaf.Job) (run sheaf.RunStub, found bool) {
+	if m != nil {
+		run, found = m.kept[job.Name]
 	}
+	return run, found
+}
+
+// report returns that of a run, or nil.
+func (m *MissedFiles) report(id sheaf.RunID) *traceReport {
+	if m == nil {
+		return nil
+	}
+	return m.traces[id]
+}
+
+// AttachMissed gives the jobs the files that their ended runs have missed, and reports whether they need another submission.
+func (p *Pipeline) AttachMissed(ctx context.Context, runs []sheaf.RunSummary) (needsRerun bool, err error) {
+	m := p.Missed
+	if m == nil {
+		return false, nil
+	}
+	clear(m.kept)
+	for i, job := range p.Jobs {
+		s := runs[i]
+		if m.traces[s.ID] == nil {
+			if m.traces[s.ID], err = p.readTraces(ctx, job, s); err != nil {
+				return false, err
+			}
+		}
+		var added []string
+		if !m.completed[job.Name] {
+			added = m.builder.AttachMissed(job, m.traces[s.ID].missed.Paths())
+		}
+		if len(added) > 0 {
+			m.known[job.Name], m.completed[job.Name] = append(m.known[job.Name], added...), true
+		} else if !p.awaitsRerun(job, m.kept) {
+			m.kept[job.Name] = s.RunStub
+		}
+	}
+	if len(m.kept) == len(p.Jobs) {
+		return false, nil
+	}
+	m.save()
+	return true, nil
 }
 
 // awaitsRerun reports whether a job needs one that runs again, and none that has failed and does not.

@@ -36,7 +36,6 @@ type partitionCounts struct {
 func (p *Pipeline) Plan(ctx context.Context) error {
 	var plans []jobPlan
 	var names []string
-	p.attachKnownFiles()
 	for _, job := range p.Jobs {
 		r, err := p.planJob(ctx, job, plans)
 		if err != nil {

@@ -96,7 +96,7 @@ func outputNames(job *sheaf.Job) (names []string) {
 // first run that did not succeed.
 func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) error {
 	err := p.WriteOutputs(ctx, conn, runs, dir)
-	printsLogs := p.Local && !p.UI.JSON && p.UI.Template == ""
+	printsLogs := p.IsOwned && !p.UI.JSON && p.UI.Template == ""
 	var outcome error
 	var ids []string // for -q, which does not replace the stdout of local tasks
 	for i, s := range runs {
@@ -118,10 +118,7 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		p.printOutcomes(ctx, conn, runs, dir)
 	}
 	p.warnLeftFiles(runs)
-	if err != nil && ctx.Err() != nil {
-		return p.interrupted()
-	}
-	return errors.Join(err, printErr, outcome)
+	return exit.WithOutcome(errors.Join(err, printErr), outcome)
 }
 
 // WriteOutputs writes the outputs of each successful run to the subdirectory of dir, or of the bucket, that is named after its job.
@@ -133,7 +130,7 @@ func (p *Pipeline) WriteOutputs(ctx context.Context, conn *connection.Settings, 
 	for i, s := range runs {
 		job := p.Jobs[i]
 		if s.Status == sheaf.RunSucceeded && hasResults(job) {
-			opts := download.Options{BareOutputs: outputNames(job), Quiet: p.Local}
+			opts := download.Options{BareOutputs: outputNames(job), Quiet: p.IsOwned}
 			if p.Bucket != nil {
 				opts.Bucket = p.Bucket.Sub(job.Name)
 			}
@@ -158,7 +155,7 @@ func (p *Pipeline) printOutcomes(ctx context.Context, conn *connection.Settings,
 		job := p.Jobs[i]
 		s.LeftFiles = false // warnLeftFiles reports them for all jobs together
 		runArgs := ""
-		if !p.Local {
+		if !p.IsOwned {
 			runArgs = conn.RunArgs(s.ID)
 		}
 		needs := jobspec.Dependencies(job)
@@ -213,14 +210,10 @@ func (p *Pipeline) warnLeftFiles(runs []sheaf.RunSummary) {
 // explainFailure adds what the outcome of a failed run does not show: that the results of other jobs are read-only, and that dir still
 // has the outputs of an earlier run.
 func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string) {
-	isResult := func(in sheaf.Input) bool {
-		_, _, ok := sheaf.CutResult(in.Source)
-		return ok
-	}
 	isDenied := func(g sheaf.ErrorGroup) bool {
 		return strings.Contains(strings.ToLower(g.Example), fs.ErrPermission.Error())
 	}
-	if slices.ContainsFunc(job.Inputs, isResult) && slices.ContainsFunc(s.Failures, isDenied) {
+	if readsResults(job) && slices.ContainsFunc(s.Failures, isDenied) {
 		p.UI.Notef("job:// inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
 	}
 	old := filepath.Join(dir, job.Name)
@@ -232,7 +225,7 @@ func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string
 // printLogs prints the warnings that follow from the traces of a run. If the run has succeeded, it also prints the stdout of its
 // partitions in order, and the stderr of those that were not reused.
 func (p *Pipeline) printLogs(ctx context.Context, s sheaf.RunSummary) error {
-	defer p.traces[s.ID].print(p.UI)
+	defer p.Missed.report(s.ID).print(p.UI)
 	if s.Status != sheaf.RunSucceeded {
 		return nil // the summary has the failure
 	}

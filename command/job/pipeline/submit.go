@@ -2,14 +2,15 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/plan"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -20,61 +21,73 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// cleanupTimeout bounds the removal of the runs of a rejected pipeline, which continues after Ctrl-C.
+// cleanupTimeout bounds stopping and removing runs, which continues after Ctrl-C.
 const cleanupTimeout = 30 * time.Second
 
-// Pipeline runs the jobs of a file on one agent.
+// Pipeline is the jobs of a file on one agent.
 type Pipeline struct {
 	UI     *output.UI
 	Client *api.Client
-	Jobs   []*sheaf.Job   // in topological order
-	Rerun  bool           // reuse nothing
-	Bucket *bucket.Prefix // if set, it gets the outputs instead of a directory
-	// Local means that the runs belong to this command: it prints their logs, and does not wait for nodes to join.
-	Local    bool
-	Builder  *flagjob.Builder // has loaded the jobs of `agent run FILE`
-	Status   *localrun.Writer // may be nil
-	StateDir string           // of the command, or ""; only if Local
+	Jobs   []*sheaf.Job // in topological order
+	// IsSingle means that the user sees the only job, and no pipeline. Its run may be one that exists, so it is never withdrawn.
+	IsSingle bool
+	ID       sheaf.RunID    // if set, that of a single job's run
+	Hold     bool           // leave the runs paused
+	Rerun    bool           // reuse nothing
+	Bucket   *bucket.Prefix // if set, it gets the outputs instead of a directory
+	// IsOwned means that the runs end with this command: it prints their logs, and does not wait for nodes to join.
+	IsOwned    bool
+	IsDetached bool             // nobody follows the runs
+	Status     *localrun.Writer // may be nil
+	Missed     *MissedFiles     // nil unless jobs run again with the files that they have missed
 
-	Runs   []sheaf.RunStub              // one for each job, set by Submit
-	traces map[sheaf.RunID]*traceReport // only if Local
+	Runs []sheaf.RunStub // one for each job, set by Submit
 }
 
-// Submit creates a run of every job through send. If one is rejected, it deletes the others. All runs are on hold until the last one
-// exists. If hold is set, they are not released.
-func (p *Pipeline) Submit(ctx context.Context, hold bool, send func(api.SubmitRequest) (api.SubmitReply, error)) error {
-	return p.submit(ctx, hold, send, nil)
-}
-
-// submit is Submit for the jobs that have no run among kept.
-func (p *Pipeline) submit(ctx context.Context, hold bool, send func(api.SubmitRequest) (api.SubmitReply, error),
-	kept map[string]sheaf.RunStub) error {
+// Submit creates a run of every job through send, except of those whose runs Missed keeps. If one is rejected, it deletes the others. All
+// runs are on hold until the last one exists.
+func (p *Pipeline) Submit(ctx context.Context, send func(context.Context, api.SubmitRequest) (api.SubmitReply, error)) error {
 	var sent []sheaf.RunID
 	p.Runs = nil
 	for _, job := range p.Jobs {
-		if run, found := kept[job.Name]; found {
+		if run, found := p.Missed.keptRun(job); found {
 			p.Runs = append(p.Runs, run)
 			continue
 		}
-		req := api.SubmitRequest{ID: sheaf.NewRunID(job.Name), Hold: true, Rerun: p.Rerun, Job: p.pin(job)}
+		req := api.SubmitRequest{ID: cmp.Or(p.ID, sheaf.NewRunID(job.Name)), Hold: p.Hold || !p.IsSingle, Rerun: p.Rerun, Job: p.pin(job)}
 		err := p.checkPlacement(ctx, req.Job)
 		if err == nil {
 			var reply api.SubmitReply
-			reply, err = send(req)
+			reply, err = send(ctx, req)
 			p.Runs = append(p.Runs, reply.Run)
 			if err == nil || mayHaveSucceeded(err) {
 				sent = append(sent, req.ID)
 			}
 			p.UI.WarnEscaped(reply.Warning)
 		}
-		if err != nil {
+		switch {
+		case err == nil:
+		case !p.IsSingle:
 			p.withdraw(ctx, sent)
 			return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, phrase.WithHint(err))}
+		default:
+			if len(sent) > 0 && !p.IsOwned {
+				WarnMaybeCreated(p.UI, req.ID, err)
+			}
+			return err
 		}
 	}
-	if hold {
+	if p.Hold || p.IsSingle {
 		return nil
 	}
+	err := p.release(ctx)
+	if err != nil {
+		p.withdraw(ctx, sent)
+	}
+	return err
+}
+
+func (p *Pipeline) release(ctx context.Context) error {
 	for i, run := range slices.Backward(p.Runs) { // nothing starts before its dependents are released
 		if run.Status.Terminal() {
 			continue
@@ -83,11 +96,17 @@ func (p *Pipeline) submit(ctx context.Context, hold bool, send func(api.SubmitRe
 		if err == nil {
 			p.Runs[i] = released
 		} else if sheaf.ClassOf(err) != sheaf.Conflict { // a conflict means that the run has ended already
-			p.withdraw(ctx, sent)
 			return fmt.Errorf("release run %s: %w", run.ID, err)
 		}
 	}
 	return nil
+}
+
+// WarnMaybeCreated warns if a request that has failed with err may have created its run.
+func WarnMaybeCreated(ui *output.UI, id sheaf.RunID, err error) {
+	if mayHaveSucceeded(err) {
+		ui.Warnf("run %s may have been created; to submit the job again without running it twice, add -id %s", id, id)
+	}
 }
 
 // pin returns a copy of a job that depends on this pipeline's runs by their IDs. It then reads their results, even if someone submits
@@ -114,17 +133,40 @@ func (p *Pipeline) has(name string) bool {
 	return slices.ContainsFunc(p.Jobs, func(job *sheaf.Job) bool { return job.Name == name })
 }
 
-// checkPlacement prints the agent's warnings about a job. A local job that cannot be placed is an error: it would wait forever.
+// checkPlacement prints the agent's warnings about a job. If it is owned and cannot be placed, it would wait forever.
 func (p *Pipeline) checkPlacement(ctx context.Context, job sheaf.Job) error {
+	if p.IsSingle && !p.IsOwned && !p.needsPlan(&job) {
+		return nil
+	}
 	placement, err := p.Client.Plan(ctx, job)
 	if err != nil {
 		return ctx.Err() // the submission reports other errors
 	}
 	p.UI.WarnEscaped(placement.Warnings...)
-	if p.Local {
+	if p.IsOwned {
 		return plan.CheckPlacement(placement)
 	}
 	return nil
+}
+
+// needsPlan reports whether the agent may have warnings about a job that following its run would not show.
+func (p *Pipeline) needsPlan(job *sheaf.Job) bool {
+	dependsOnNodes := len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0
+	return dependsOnNodes || ListsDirectory(job) || p.IsDetached && readsResults(job)
+}
+
+// ListsDirectory reports whether a split or trigger of a job may list a directory of the nodes.
+func ListsDirectory(job *sheaf.Job) bool {
+	isDirectory := func(in sheaf.Input) bool { return strings.HasPrefix(in.Source, "file://") }
+	return (job.Split != nil && job.Split.Columns() == nil || job.Trigger != nil) && slices.ContainsFunc(job.Inputs, isDirectory)
+}
+
+// readsResults reports whether a job reads the result of another run.
+func readsResults(job *sheaf.Job) bool {
+	return slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool {
+		_, _, ok := sheaf.CutResult(in.Source)
+		return ok
+	})
 }
 
 // withdraw stops and deletes runs, dependents first.
@@ -153,6 +195,22 @@ func mayHaveSucceeded(err error) bool {
 		return false
 	}
 	return e.Class == sheaf.Unavailable || e.Class == sheaf.TimedOut || e.Class == sheaf.Internal
+}
+
+// Stop cancels the runs that have not ended, also after Ctrl-C.
+func (p *Pipeline) Stop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	return p.stopAll(ctx, p.Runs)
+}
+
+func (p *Pipeline) stopAll(ctx context.Context, runs []sheaf.RunStub) (err error) {
+	for _, run := range slices.Backward(runs) {
+		if !run.Status.Terminal() {
+			err = errors.Join(err, p.stop(ctx, run.ID))
+		}
+	}
+	return err
 }
 
 // stop cancels a run, unless it has ended.

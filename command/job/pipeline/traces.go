@@ -21,7 +21,7 @@ type traceReport struct {
 
 // readTraces returns the report of a run that has ended.
 func (p *Pipeline) readTraces(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) (*traceReport, error) {
-	r := &traceReport{job: job, missed: p.Builder.NewMissed(job)}
+	r := &traceReport{job: job, missed: p.Missed.builder.NewMissed(job)}
 	hasEndedTasks := s.Status == sheaf.RunSucceeded || s.Partitions.Failed > 0
 	if !hasEndedTasks || job.Task.Driver != "exec" || !job.Reuse {
 		return r, nil

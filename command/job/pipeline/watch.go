@@ -16,7 +16,7 @@ func (p *Pipeline) Watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 	isRerunFlag := func(arg string) bool { return strings.TrimLeft(arg, "-") == "rerun" }
 	continuation := "agent " + phrase.ShellJoin(slices.DeleteFunc(slices.Clone(p.UI.Args), isRerunFlag))
 	p.Status.Submitted(p.Runs[len(p.Runs)-1].ID, sheaf.PartitionCounts{}, continuation)
-	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs, p.Local, p.updateStatus)
+	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs, p.IsOwned, p.updateStatus)
 }
 
 // Summaries returns the present state of the runs.

@@ -112,12 +112,6 @@ func LocalPrograms(job *sheaf.Job) (sources []string) {
 	return sources
 }
 
-// ResolvePrograms uploads the [LocalPrograms] of a job, and makes it refer to the uploads. Their URLs depend only on their
-// contents, so that outputs are reused.
-func ResolvePrograms(ctx context.Context, client *api.Client, job *sheaf.Job, progress func(label string) func(Progress)) error {
-	return newJobSender(client, job, progress).resolvePrograms(ctx, job)
-}
-
 func (s jobSender) resolvePrograms(ctx context.Context, job *sheaf.Job) (err error) {
 	eachProgram(job, func(source string, replace func(string)) {
 		if err != nil {

@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -28,7 +30,7 @@ const (
 // Keeper sends uploads, and sends their packs again when the nodes that store them are lost. Its methods may be called concurrently.
 type Keeper struct {
 	client *api.Client
-	warn   func(error)
+	ui     *output.UI
 	stop   context.CancelFunc
 	done   chan struct{}
 
@@ -50,10 +52,9 @@ type keptUpload struct {
 	gone    []bool // by pack: its content is no longer on this machine
 }
 
-// NewKeeper returns a keeper that watches the nodes until ctx is done or Close is called. warn gets the reasons why lost packs
-// cannot be sent.
-func NewKeeper(ctx context.Context, client *api.Client, warn func(error)) *Keeper {
-	k := &Keeper{client: client, warn: warn, done: make(chan struct{}), sent: map[string]bool{},
+// NewKeeper returns a keeper that watches the nodes until ctx is done or Close is called. It warns if lost packs cannot be sent.
+func NewKeeper(ctx context.Context, ui *output.UI, client *api.Client) *Keeper {
+	k := &Keeper{client: client, ui: ui, done: make(chan struct{}), sent: map[string]bool{},
 		obsolete: map[string]bool{}, originals: map[string]*io.SectionReader{}}
 	ctx, k.stop = context.WithCancel(ctx)
 	go k.watchLoop(ctx)
@@ -72,7 +73,8 @@ func (k *Keeper) Resolve(ctx context.Context, job *sheaf.Job, progress func(labe
 	return s.resolve(ctx, job)
 }
 
-// ResolvePrograms is [ResolvePrograms] for uploads that are kept.
+// ResolvePrograms uploads the [LocalPrograms] of a job, and makes it refer to the uploads. Their URLs depend only on their contents, so
+// that outputs are reused.
 func (k *Keeper) ResolvePrograms(ctx context.Context, job *sheaf.Job, progress func(label string) func(Progress)) error {
 	s := newJobSender(k.client, job, progress)
 	s.upload = k.send
@@ -204,7 +206,8 @@ func (k *Keeper) restoreAll(ctx context.Context, warned map[string]bool) bool {
 		apiErr, _ := errors.AsType[*sheaf.Error](err)
 		if apiErr != nil && !isOutage(apiErr) && !warned[err.Error()] {
 			warned[err.Error()] = true
-			k.warn(err)
+			k.ui.Warnf("a node with uploaded files is lost, and they cannot be sent again: %s\n"+
+				"tasks that need them fail unless it returns; then repeat the command", phrase.Escape(err.Error()))
 		}
 	}
 	return ok

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -45,7 +46,12 @@ func isCharDevice(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// Printers returns a Printer for each upload of a job, by its label.
-func Printers(w io.Writer) func(string) func(Progress) {
-	return func(label string) func(Progress) { return Printer(w, label) }
+// Printers returns a Printer for each upload of a job, by its label. With -q there is none.
+func Printers(ui *output.UI) func(label string) func(Progress) {
+	return func(label string) func(Progress) {
+		if ui.Quiet {
+			return nil
+		}
+		return Printer(ui.Stderr, label)
+	}
 }

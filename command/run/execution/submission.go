@@ -3,20 +3,11 @@ package execution
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
-)
-
-const (
-	// stopTimeout bounds the request that stops a run, which continues after Ctrl-C.
-	stopTimeout = 10 * time.Second
-	// baseEvictPoll and maxEvictPoll bound the backoff while evicted tasks exit. Each request is a log entry.
-	baseEvictPoll, maxEvictPoll = 20 * time.Millisecond, 500 * time.Millisecond
 )
 
 // FollowFunc returns when a run has ended.
@@ -82,33 +73,4 @@ func (s Submission) StopWhenDone(ctx context.Context) (followCtx context.Context
 func (s Submission) NewFollower() *progress.Follower {
 	return &progress.Follower{Client: s.Client, Run: s.ID, Prefetch: s.Prefetch, FetchFiles: s.FetchFiles, BeforeLongLog: s.BeforeLongLog,
 		Spool: s.Spool}
-}
-
-// Stop stops a run, unless it has ended or does not exist.
-func Stop(ctx context.Context, client *api.Client, id string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
-	defer cancel()
-	_, err := client.Stop(ctx, id)
-	if class := sheaf.ClassOf(err); class == sheaf.Conflict || class == sheaf.NotFound {
-		return nil
-	}
-	return err
-}
-
-// Evict stops the tasks of a run in order, and waits for the results of those that have exited. Stopping the run would discard them.
-func Evict(ctx context.Context, client *api.Client, id string) error {
-	for polls := 0; ; polls++ {
-		run, err := client.Change(ctx, id, api.ChangeRequest{Held: new(true), Evict: true})
-		switch {
-		case sheaf.ClassOf(err) == sheaf.Conflict: // it has ended
-			return nil
-		case err != nil:
-			return err
-		case run.Partitions.Assigned+run.Partitions.Running == 0:
-			return nil
-		}
-		if err := wait.Sleep(ctx, wait.Backoff(baseEvictPoll, maxEvictPoll, polls)); err != nil {
-			return err
-		}
-	}
 }

@@ -32,18 +32,18 @@ type feed struct {
 	ui         *output.UI
 	req        *request.Request
 	software   *software.Environment
-	target     execution.Target
+	executor   execution.Executor
 	invocation string // see jobdef.Options
 	calls      *CallLog
 	events     *sender
 }
 
 // Serve handles the requests on stdin until that ends, and then stops their runs. The target is open. The caller closes it, and then calls.
-func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *software.Environment, t execution.Target,
+func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *software.Environment, t execution.Executor,
 	calls *CallLog) error {
 	output.IgnoreSIGPIPE()
 	ctx, cancel := context.WithCancelCause(parent)
-	f := &feed{ui: ui, req: req, software: tools, target: t, invocation: localexec.FeedPrefix + rand.Text(), calls: calls,
+	f := &feed{ui: ui, req: req, software: tools, executor: t, invocation: localexec.FeedPrefix + rand.Text(), calls: calls,
 		events: &sender{encoder: json.NewEncoder(ui.Stdout)}}
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -127,7 +127,7 @@ func (f *feed) run(ctx context.Context, m message, done *event) error {
 	if err != nil {
 		return err
 	}
-	run := f.target.NewRun(execution.Inputs{Work: w, State: state, Out: out, Checkpoints: checkpoints, OnReturn: f.calls.noteReturn})
+	run := f.executor.NewRun(execution.Inputs{Work: w, State: state, Out: out, Checkpoints: checkpoints, OnReturn: f.calls.noteReturn})
 	defer run.Close()
 	trace := f.calls.traceRequest()
 	job, err := jobdef.Build(ctx, f.ui, w, run, jobdef.Options{Trace: trace, Invocation: f.invocation})

@@ -12,7 +12,6 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/run/execution"
-	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/checkout"
@@ -110,6 +109,6 @@ func warnUnsentVariables(ui *output.UI, w *workload.Work, job *sheaf.Job) {
 		return
 	}
 	scripts := slices.AppendSeq(slices.Clone(w.Command.Typed()), maps.Values(w.Command.Functions()))
-	names := request.UnsentVariables(strings.Join(scripts, "\n"), job.Task.Env)
+	names := flagjob.UnsentVariables(strings.Join(scripts, "\n"), job.Task.Env)
 	w.Request.WarnUnsent(ui, append(names, w.Software.Unsent...))
 }

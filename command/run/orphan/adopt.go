@@ -11,12 +11,13 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
-	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/command/target"
+	"github.com/sheaf-run/agent/command/target/unfinished"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -33,12 +34,12 @@ const (
 
 // Adopt stops a run on a shared file system that an earlier invocation of this command has left, and records its successes. It must
 // precede the recovery of -o and the listing of items.
-func Adopt(ctx context.Context, env execution.Env, req *request.Request, earlier *resume.Earlier) error {
-	tracker := Open(earlier.Dir)
-	if tracker == nil || tracker.record.InPlace == nil {
+func Adopt(ctx context.Context, env target.Env, req *request.Request, earlier *resume.Earlier) error {
+	tracker := unfinished.Open(earlier.Dir)
+	if tracker.InPlace() == nil {
 		return nil
 	}
-	a := adoption{ui: env.UI, conn: env.Conn, journal: earlier.Journal, outDir: req.Output.Dir, orphan: *tracker.record.InPlace,
+	a := adoption{ui: env.UI, conn: env.Conn, journal: earlier.Journal, outDir: req.Output.Dir, orphan: *tracker.InPlace(),
 		guard: earlier.Guard}
 	switch {
 	case a.orphan.Run == "":
@@ -63,13 +64,13 @@ type adoption struct {
 	conn    *connection.Settings
 	journal *uptodate.Earlier
 	outDir  string
-	orphan  inPlaceRun
+	orphan  unfinished.InPlaceRun
 	guard   outdir.Guard
 }
 
 func (a *adoption) run(ctx context.Context) error {
 	client, end, err := a.stop(ctx)
-	if err == nil && a.orphan.hasResults() {
+	if err == nil && a.orphan.HasResults() {
 		err = a.collect(ctx, client, end)
 	}
 	extendErr := a.journal.Extend(end)
@@ -106,12 +107,12 @@ func (a *adoption) stop(ctx context.Context) (client *api.Client, end time.Time,
 		return client, end, nil
 	}
 	a.ui.Notef("stopping run %s, which has outlived its command", phrase.Escape(id))
-	evictErr := execution.Evict(ctx, client, id)
+	evictErr := target.Evict(ctx, client, id)
 	if evictErr != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		a.ui.Warnf("some tasks of run %s have not reported their end: they may still write, and their items run again", phrase.Escape(id))
 	}
 	end = time.Now() // even if tasks still write: a later time would attribute the user's next edits to them
-	err = execution.Stop(ctx, client, id)
+	err = target.Stop(ctx, client, id)
 	return client, end, err
 }
 

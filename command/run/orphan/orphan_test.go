@@ -13,16 +13,17 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
-	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
 	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/command/target"
+	"github.com/sheaf-run/agent/command/target/unfinished"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // newEnv connects to an agent that knows no run. requests returns the method and path of those that it has got since the last call.
-func newEnv(t *testing.T) (env execution.Env, stderr *bytes.Buffer, requests func() []string) {
+func newEnv(t *testing.T) (env target.Env, stderr *bytes.Buffer, requests func() []string) {
 	log := make(chan string, 100)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		log <- r.Method + " " + r.URL.Path
@@ -61,16 +62,16 @@ func TestStopEarlier(t *testing.T) {
 		{"other", []string{"GET /v1/region/east/job/second/summary", "GET /v1/region/east/job/first/summary"}, 2},
 	} {
 		env, stderr, requests := newEnv(t)
-		state := newState(t, recordFile, `{"ids":["incomplete"`)
-		killed := Open(state)
-		killed.StopEarlier(t.Context(), env, "same")
+		state := newState(t, "unfinished", `{"ids":["incomplete"`)
+		killed := unfinished.Open(state)
+		target.StopUnfinished(t.Context(), env, killed, "same")
 		for _, id := range []sheaf.RunID{"first", "second"} {
 			if err := killed.Add(id); err != nil {
 				t.Fatal(err)
 			}
 		}
 		env.Conn.Flags.Region = "west"
-		Open(state).StopEarlier(t.Context(), env, c.namespace)
+		target.StopUnfinished(t.Context(), env, unfinished.Open(state), c.namespace)
 		if got := requests(); !slices.Equal(got, c.want) {
 			t.Errorf("%s namespace: got %q, want %q", c.namespace, got, c.want)
 		}
@@ -82,19 +83,19 @@ func TestStopEarlier(t *testing.T) {
 
 func TestRunInPlaceStaysUntilItIsCleared(t *testing.T) {
 	const run = `{"Run":"old","Region":"east","Staging":"staging","KeepReplaced":true}`
-	want := inPlaceRun{Run: "old", Region: "east", Staging: "staging", KeepReplaced: true}
+	want := unfinished.InPlaceRun{Run: "old", Region: "east", Staging: "staging", KeepReplaced: true}
 	for name, content := range map[string]string{"unfinished": `{"in_place":` + run + `}`, "orphan": run} { // the second is that of 0.3.0
 		env, _, _ := newEnv(t)
 		state := newState(t, name, content)
-		tracker := Open(state)
-		tracker.StopEarlier(t.Context(), env, "")
+		tracker := unfinished.Open(state)
+		target.StopUnfinished(t.Context(), env, tracker, "")
 		if err := tracker.Add("new"); err != nil {
 			t.Fatal(err)
 		}
 		tracker.Clear()
-		tracker = Open(state)
-		if got := tracker.record; got.InPlace == nil || *got.InPlace != want || len(got.IDs) > 0 {
-			t.Errorf("%s: got %+v and the runs %q, want only %+v", name, got.InPlace, got.IDs, want)
+		tracker = unfinished.Open(state)
+		if got, ids := tracker.InPlace(), tracker.Reset(unfinished.Runs{}).IDs; got == nil || *got != want || len(ids) > 0 {
+			t.Errorf("%s: got %+v and the runs %q, want only %+v", name, got, ids, want)
 		}
 		tracker.ClearInPlace()
 		if got, err := os.ReadDir(state.Path); len(got) > 0 || err != nil {
@@ -105,7 +106,7 @@ func TestRunInPlaceStaysUntilItIsCleared(t *testing.T) {
 
 func TestDryRunLeavesOrphanAlone(t *testing.T) {
 	env, stderr, requests := newEnv(t)
-	state := newState(t, recordFile, `{"in_place":{"Run":"old"}}`)
+	state := newState(t, "unfinished", `{"in_place":{"Run":"old"}}`)
 	req := &request.Request{Output: request.Output{DryRun: true}}
 	if err := Adopt(t.Context(), env, req, &resume.Earlier{Dir: state}); err != nil {
 		t.Fatal(err)
@@ -113,7 +114,7 @@ func TestDryRunLeavesOrphanAlone(t *testing.T) {
 	if got := requests(); len(got) > 0 {
 		t.Errorf("got %q, want no requests", got)
 	}
-	if Open(state).record.InPlace == nil {
+	if unfinished.Open(state).InPlace() == nil {
 		t.Error("got no record, want it kept for the next command")
 	}
 	if want := "run old has outlived its command"; !strings.Contains(stderr.String(), want) {

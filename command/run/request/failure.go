@@ -5,15 +5,13 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxRetries follows from the most attempts that a job may have.
 const maxRetries = 99
-
-// CheckpointGrace is how long a task with -checkpoint may take to save its state after SIGTERM. It is the default of Kubernetes and Slurm.
-const CheckpointGrace = 30 * time.Second
 
 // Failure says when a task has failed, and what follows.
 type Failure struct {
@@ -68,6 +66,6 @@ func (f *Failure) Apply(job *sheaf.Job) {
 	job.Failure, job.Task.Timeout = f.Policy, sheaf.Duration(f.Timeout)
 	job.Retry.Attempts, job.Backups = f.Retries+1, false
 	if f.Checkpoint {
-		job.Task.Checkpoint, job.Task.KillTimeout = true, sheaf.Duration(CheckpointGrace)
+		job.Task.Checkpoint, job.Task.KillTimeout = true, sheaf.Duration(target.CheckpointGrace)
 	}
 }

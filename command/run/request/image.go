@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -141,30 +142,13 @@ func (f *Image) parseName() (err error) {
 	return nil
 }
 
-// Apply turns the exec task of a job into one of a container, which has the host's network like any other command. The container also
-// sees hostPaths. Without an image, the job stays as it is.
+// Apply turns the exec task of a job into one of a container, which also sees hostPaths. Without an image, the job stays as it is.
 func (f *Image) Apply(job *sheaf.Job, driver string, hostPaths []string) {
-	if f.IsSet() {
-		f.applyToTask(&job.Task, driver, hostPaths)
+	if !f.IsSet() {
+		return
 	}
-}
-
-// ApplyToJobspec is Apply for tasks that were written as plain programs, and so expect an empty, writable working directory.
-func (f *Image) ApplyToJobspec(job *sheaf.Job) {
-	for _, t := range job.Tasks() {
-		if f.IsSet() && t.Driver == Exec {
-			f.applyToTask(t, Containerd, nil)
-			t.Config[sheaf.CwdArgument] = "/tmp" // unless the task has files, which bring their own
-		}
-	}
-}
-
-func (f *Image) applyToTask(t *sheaf.Task, driver string, hostPaths []string) {
-	t.Driver = driver
-	t.Network = sheaf.NetworkHost
-	t.Config["image"] = sheaf.EscapeTemplate(f.Name)
-	t.Config["entrypoint"] = []any{t.Config["command"]}
-	delete(t.Config, "command")
+	t := &job.Task
+	flagjob.UseImage(t, driver, f.Name)
 	if f.WritableRoot {
 		t.Config[sheaf.WritableRootArgument] = true
 	}

@@ -1,7 +1,12 @@
 // Package request turns the flags and arguments of `agent run` into a checked [Request].
 package request
 
-import "github.com/sheaf-run/agent/internal/userfiles/removals"
+import (
+	"cmp"
+
+	"github.com/sheaf-run/agent/command/target"
+	"github.com/sheaf-run/agent/internal/userfiles/removals"
+)
 
 // Request is a checked invocation of `agent run`. No step changes it.
 type Request struct {
@@ -24,34 +29,26 @@ type Request struct {
 	Feed       bool // a program sends lists of items on stdin
 	Background bool // the command continues in a session of its own
 
-	On Traits
+	On target.Traits
 	// Removals is nil unless the command runs on the host of -via.
 	Removals *removals.Log
 }
 
-// Traits are what the steps of a run know about its target.
-type Traits struct {
-	// Name is the value of -on, without its argument.
-	Name string
-	// Local means that tasks are plain children of this process.
-	Local bool
-	// Remote means that tasks run on other machines, which may be lost.
-	Remote bool
-	// Standing means that the cluster outlives the command.
-	Standing bool
-	// SharedFS means that remote tasks always see the caller's files, as if -shared-fs were set.
-	SharedFS bool
-	// Inherits means that tasks outside containers have all variables of the caller.
-	Inherits bool
-	// MayHavePods means that its nodes may run only containers. So -image applies to the plain tasks of a jobspec too.
-	MayHavePods bool
-}
-
 // WithTarget returns the request for a target with these traits.
-func (r Request) WithTarget(on Traits) *Request {
+func (r Request) WithTarget(on target.Traits) *Request {
 	r.On = on
 	r.Remote.SharedFS = on.Remote && (on.SharedFS || r.Remote.SharedFS)
 	return &r
+}
+
+// Settings returns what concerns the target.
+func (r *Request) Settings() target.Settings {
+	s := target.Settings{Jobs: r.Tasks.Jobs, SharedFS: r.Remote.SharedFS, InheritsVariables: true}
+	if r.Jobspec.File == "" {
+		s.Task = target.Task{Driver: cmp.Or(r.Image.Driver, Exec), Image: r.Image.Name, Cores: r.Tasks.Cores, GPUs: r.Tasks.GPUs,
+			Memory: r.Tasks.Memory, MaxMemory: r.Tasks.MaxMemory, Timeout: r.Failure.Timeout, Checkpoint: r.Failure.Checkpoint}
+	}
+	return s
 }
 
 // WithJobs returns the request with another value of -j.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 )
 
@@ -40,7 +40,7 @@ func TestRejectedFlags(t *testing.T) {
 
 func TestTraits(t *testing.T) {
 	for _, tt := range []struct {
-		on                           request.Traits
+		on                           target.Traits
 		flags                        string
 		onCopies, inherits, canTrace bool
 	}{

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -18,8 +19,6 @@ import (
 )
 
 const (
-	// GPUKind is the kind of device that -gpus requests.
-	GPUKind = "nvidia.com/gpu"
 	// maxJobs limits -j and -cores. Each task is a process, and few systems allow a user more.
 	maxJobs = 4096
 	// minRate and maxRate bound the number in -rate, so that its interval is a valid duration.
@@ -138,7 +137,7 @@ func (f *Tasks) Devices() []sheaf.Device {
 	if f.GPUs == 0 {
 		return nil
 	}
-	return []sheaf.Device{{Name: GPUKind, Count: f.GPUs}}
+	return []sheaf.Device{{Name: target.GPUKind, Count: f.GPUs}}
 }
 
 // Forwards reports whether -env names a variable without a value, so that tasks get that of the caller.

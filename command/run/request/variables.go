@@ -9,7 +9,6 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/phrase"
 )
 
@@ -69,17 +68,4 @@ func (r *Request) WarnUnsent(ui *output.UI, names []string) {
 	}
 	ui.Warnf("tasks do not get variables that you have set and that they read: %s%s\nto send your values, add -env %s",
 		strings.Join(names, ", "), more, strings.Join(names, " -env "))
-}
-
-// UnsentVariables returns the caller's variables that a command spells out, and that neither it nor env sets.
-func UnsentVariables(command string, env map[string]string) (names []string) {
-	for _, name := range envvar.Spelled(command) {
-		_, callerHasIt := os.LookupEnv(name)
-		_, isSent := env[name]
-		isAssigned := strings.Contains(command, name+"=")
-		if callerHasIt && !isSent && !isAssigned && !envvar.IsAmbient(name) {
-			names = append(names, name)
-		}
-	}
-	return names
 }

@@ -14,10 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/localagent"
-	"github.com/sheaf-run/agent/command/run/execution"
-	"github.com/sheaf-run/agent/command/run/execution/cluster"
-	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/target/temporary"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -45,7 +42,7 @@ client {
 `
 
 // anyPod is the template of the pool. Kubernetes says which pods are too large.
-var anyPod = sheaf.PoolNode{Cores: 4096, Memory: 1 << 44, Devices: []sheaf.PoolDevice{{Kind: request.GPUKind, Count: 64}},
+var anyPod = sheaf.PoolNode{Cores: 4096, Memory: 1 << 44, Devices: []sheaf.PoolDevice{{Kind: target.GPUKind, Count: 64}},
 	Sources: []string{"https://*", "s3://*", "gs://*"}}
 
 // flags are those of this target.
@@ -55,22 +52,26 @@ type flags struct {
 }
 
 // Kind adds the flags of this target, and returns its row.
-func Kind(set *pflag.FlagSet) execution.Kind {
+func Kind(set *pflag.FlagSet) target.Kind {
 	f := &flags{set: set}
 	set.StringVar(&f.kubectl, "kubectl", "", "with -on kubernetes: further `OPTIONS` of kubectl, such as '--context lab -n team'")
-	_ = set.SetAnnotation("kubectl", request.TakesOptions, nil) // the flag exists
+	_ = set.SetAnnotation("kubectl", target.TakesOptions, nil) // the flag exists
 	set.StringVar(&f.podFile, "pod", "", "with -on kubernetes: merge the YAML in `FILE` into each pod")
 	set.StringVar(&f.relayImage, "relay-image", kube.DefaultRelayImage, "with -on kubernetes: the `IMAGE` of busybox that brings the agent")
-	set.StringVar(&f.disk, "disk", "", "with -on kubernetes: the `SIZE` of disk for a task's inputs, outputs and /tmp")
-	return execution.Kind{
-		Traits: request.Traits{Name: name, Remote: true, MayHavePods: true},
-		Flags:  []string{"kubectl", "pod", "relay-image", "disk", "agent-binary"},
+	names := []string{"kubectl", "pod", "relay-image", "agent-binary"}
+	if set.Lookup("disk") == nil { // otherwise it sets the disk in the job, which pods request
+		set.StringVar(&f.disk, "disk", "", "with -on kubernetes: the `SIZE` of disk for a task's inputs, outputs and /tmp")
+		names = append(names, "disk")
+	}
+	return target.Kind{
+		Traits: target.Traits{Name: name, Remote: true, MayHavePods: true, UploadsDirectly: true},
+		Flags:  names,
 		New:    f.newTarget,
 	}
 }
 
-func (f *flags) newTarget(env execution.Env, req *request.Request, _ string) (_ execution.Target, err error) {
-	if err := check(req); err != nil {
+func (f *flags) newTarget(env target.Env, settings target.Settings, _ string) (_ target.Target, err error) {
+	if err := check(settings); err != nil {
 		return nil, err
 	}
 	launcher := &sheaf.PoolLauncher{Kind: sheaf.LauncherKubernetes, Config: clientConfig, Kubectl: strings.Fields(f.kubectl),
@@ -89,24 +90,24 @@ func (f *flags) newTarget(env execution.Env, req *request.Request, _ string) (_ 
 	if pods.Binaries, err = launch.OpenBinaries(binaries); err != nil {
 		return nil, exit.Usagef("%v", err)
 	}
-	if req.Failure.Checkpoint {
+	if settings.Task.Checkpoint {
 		pods.LeaveTimeout = launch.LeaveTimeout
 	}
-	req.Remote.Direct = req.Output.Bucket != nil // all other bytes cross one connection
-	pool := sheaf.Pool{Name: name, Max: cmp.Or(req.Tasks.Jobs, defaultPods), Idle: sheaf.Duration(idleTimeout), Node: anyPod,
+	pool := sheaf.Pool{Name: name, Max: cmp.Or(settings.Jobs, defaultPods), Idle: sheaf.Duration(idleTimeout), Node: anyPod,
 		Launcher: launcher}
-	s := &supplier{req: req, pool: pool, pods: pods}
-	return podsTarget{cluster.NewTemporary(env, req, temporary.Options{Supply: s.supply, ReportsWaiting: true}), pool.Max}, nil
+	s := &supplier{image: settings.Task.Image, pool: pool, pods: pods}
+	return &target.Temporary{Env: env, Supply: s.supply, ReportsWaiting: true, Size: func() int { return pool.Max },
+		ImageID: func() string { return s.imageID }}, nil
 }
 
-func check(req *request.Request) error {
+func check(settings target.Settings) error {
+	_, _, isArchive := sheaf.CutArchive(settings.Task.Image)
 	switch {
-	case req.Remote.SharedFS:
+	case settings.SharedFS:
 		return exit.Usagef("-on kubernetes and -shared-fs cannot be combined\nmount your volume with -pod, and name its paths")
-	case req.Jobspec.File != "":
-	case !req.Image.IsSet():
+	case settings.Task.Driver == "exec":
 		return exit.Usagef("-on kubernetes needs an image for its pods\nadd -image IMAGE")
-	case req.Image.Archive != "":
+	case isArchive:
 		return exit.Usagef("-on kubernetes cannot load an archive\npush the image to a registry")
 	}
 	return nil
@@ -125,22 +126,16 @@ func readPatch(file string) (string, error) {
 	return text, err
 }
 
-// podsTarget is a temporary cluster that knows its size before it has nodes.
-type podsTarget struct {
-	*cluster.Target
-	pods int
-}
-
-func (t podsTarget) Concurrency() int { return t.pods }
-
 // supplier adds pods to a temporary cluster.
 type supplier struct {
-	req  *request.Request
-	pool sheaf.Pool
-	pods *kube.Supplier
+	image string // of a command
+	pool  sheaf.Pool
+	pods  *kube.Supplier
+
+	imageID string // supply sets it
 }
 
-// supply is that of [temporary.Options].
+// supply is that of [target.Temporary].
 func (s *supplier) supply(ctx context.Context, a *localagent.Agent, jobs []*sheaf.Job, ready func()) error {
 	images, err := s.listImages(jobs)
 	if err != nil {
@@ -173,8 +168,8 @@ func (s *supplier) supply(ctx context.Context, a *localagent.Agent, jobs []*shea
 
 // listImages returns the images that are known before anything is submitted, or why a task cannot run in a pod.
 func (s *supplier) listImages(jobs []*sheaf.Job) (images []string, err error) {
-	if s.req.Image.IsSet() {
-		images = append(images, s.req.Image.Name)
+	if s.image != "" {
+		images = append(images, s.image)
 	}
 	for _, job := range jobs {
 		steps := []*sheaf.Job{job}
@@ -182,7 +177,7 @@ func (s *supplier) listImages(jobs []*sheaf.Job) (images []string, err error) {
 			steps = append(steps, job.Reducing())
 		}
 		for _, step := range steps {
-			if step.Task.Driver == request.Exec {
+			if step.Task.Driver == "exec" {
 				return nil, exit.Errorf(exit.Unplaced, "-on kubernetes: job %s has a task without an image\nadd -image IMAGE", job.Name)
 			}
 			if err := sheaf.CheckPodTask(step); err != nil {
@@ -203,7 +198,7 @@ func imageOf(task *sheaf.Task) string {
 
 // pin makes the digests of the images a part of what -resume and reuse compare.
 func (s *supplier) pin(jobs []*sheaf.Job, found map[string]kube.Image) {
-	s.req.Image.ID = found[s.req.Image.Name].Digest
+	s.imageID = found[s.image].Digest
 	for _, job := range jobs {
 		for _, task := range job.Tasks() {
 			if image, ok := found[imageOf(task)]; ok {

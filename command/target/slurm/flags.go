@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 	"mvdan.cc/sh/v3/shell"
 
-	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/launch"
 	"github.com/sheaf-run/agent/sheaf"
@@ -55,7 +55,7 @@ func (f *flags) bind(set *pflag.FlagSet) {
 	set.Var((*walltime)(&f.walltime), "walltime",
 		"with -on slurm: the `DURATION` of each allocation, such as 2h, after which it is replaced; default: that of the partition")
 	set.StringArrayVar(&f.sbatchText, "sbatch", nil, "with -on slurm: further `OPTIONS` of sbatch, such as '-p short -c 16'")
-	_ = set.SetAnnotation("sbatch", request.TakesOptions, nil) // the flag exists
+	_ = set.SetAnnotation("sbatch", target.TakesOptions, nil) // the flag exists
 	set.StringVar(&f.advertise, "advertise", "",
 		"with -on slurm: the `HOST`, HOST:PORT or :PORT at which compute nodes reach this machine; default: any address, a random port")
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -26,9 +26,8 @@ const (
 )
 
 // largestTask returns what a node needs to run any one task.
-func largestTask(req *request.Request, jobs []*sheaf.Job) sheaf.PoolNode {
-	t := &req.Tasks
-	n := sheaf.PoolNode{Cores: t.Cores, Memory: max(t.Memory, t.MaxMemory), Drivers: []string{cmp.Or(req.Image.Driver, request.Exec)}}
+func largestTask(t target.Task, jobs []*sheaf.Job) sheaf.PoolNode {
+	n := sheaf.PoolNode{Cores: max(t.Cores, 1), Memory: max(t.Memory, t.MaxMemory), Drivers: []string{cmp.Or(t.Driver, "exec")}}
 	gpus := t.GPUs
 	for _, job := range jobs {
 		for _, task := range job.Tasks() {
@@ -47,15 +46,15 @@ func largestTask(req *request.Request, jobs []*sheaf.Job) sheaf.PoolNode {
 		}
 	}
 	if gpus > 0 {
-		n.Devices = []sheaf.PoolDevice{{Kind: request.GPUKind, Count: gpus}}
+		n.Devices = []sheaf.PoolDevice{{Kind: target.GPUKind, Count: gpus}}
 	}
 	return n
 }
 
 // describePool returns the pool, and what each job requests: room for one task, unless -sbatch has more cores.
-func describePool(req *request.Request, f *flags, jobs []*sheaf.Job) (p sheaf.Pool, node sheaf.PoolNode, err error) {
-	node = largestTask(req, jobs)
-	p = sheaf.Pool{Name: name, Max: cmp.Or(f.nodes, req.Tasks.Jobs, defaultNodes), Lifetime: sheaf.Duration(f.walltime),
+func describePool(settings target.Settings, f *flags, jobs []*sheaf.Job) (p sheaf.Pool, node sheaf.PoolNode, err error) {
+	node = largestTask(settings.Task, jobs)
+	p = sheaf.Pool{Name: name, Max: cmp.Or(f.nodes, settings.Jobs, defaultNodes), Lifetime: sheaf.Duration(f.walltime),
 		Idle: sheaf.Duration(idleTimeout)}
 	cores := node.Cores
 	if a := f.allocation; a != nil {
@@ -73,7 +72,7 @@ func describePool(req *request.Request, f *flags, jobs []*sheaf.Job) (p sheaf.Po
 		}
 	}
 	if node.Memory > 0 {
-		forAllSlots := cmp.Or(req.Tasks.Memory, node.Memory) * sheaf.Size(node.Cores/cores)
+		forAllSlots := cmp.Or(settings.Task.Memory, node.Memory) * sheaf.Size(node.Cores/cores)
 		node.Memory = max(node.Memory, forAllSlots) + clientMemory
 	}
 	p.Node = node

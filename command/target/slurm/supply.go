@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
-	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -59,7 +59,7 @@ const inPlaceConfig = `client {
 type supplier struct {
 	ui         *output.UI
 	status     *localrun.Writer // may be nil
-	req        *request.Request
+	settings   target.Settings
 	flags      *flags
 	sharedDirs atomic.Pointer[[]string] // that the nodes must see, besides the working directory
 
@@ -75,12 +75,12 @@ type supplier struct {
 	reason        string // the last one for which a job was queued
 }
 
-// supply is that of [temporary.Options].
+// supply is that of [target.Temporary].
 func (s *supplier) supply(ctx context.Context, a *localagent.Agent, jobs []*sheaf.Job, ready func()) error {
 	if _, err := exec.LookPath("sbatch"); err != nil {
 		return exit.Errorf(exit.Unplaced, "-on slurm: cannot find sbatch\nrun this on a login node, or load Slurm's module")
 	}
-	pool, template, err := describePool(s.req, s.flags, jobs)
+	pool, template, err := describePool(s.settings, s.flags, jobs)
 	if err == nil {
 		err = a.Client.PutPool(ctx, pool)
 	}
@@ -107,6 +107,9 @@ func (s *supplier) supply(ctx context.Context, a *localagent.Agent, jobs []*shea
 		launch.Tokens(a.Client, api.JoinTokenRequest{Pool: pool.Name, TTL: sheaf.Duration(24 * time.Hour), Servers: addresses}))
 	node.Config = fmt.Sprintf(inPlaceConfig, strings.Join(template.Drivers, `", "`))
 	node.Template, node.Args = template, append(node.Args, "-in-place", "-server-timeout", "45s")
+	if !s.settings.InheritsVariables {
+		node.Args = append(node.Args, "-isolate")
+	}
 	s.sbatch = &launch.Slurm{Node: node, Sbatch: append([]string{"--export=ALL"}, s.flags.sbatch...), Binary: binary,
 		Temporary: true}
 	if allocation := s.flags.allocation; allocation != nil {
@@ -267,7 +270,7 @@ func (s *supplier) observe(e launch.Event) error {
 	case launch.EventJoined:
 		s.joined++
 		s.status.SetWaiting("")
-		if s.joined == s.limit+1 && !s.req.Failure.Checkpoint {
+		if s.joined == s.limit+1 && !s.settings.Task.Checkpoint {
 			s.ui.Notef("a Slurm job has ended and was replaced; its unfinished tasks start again\n" +
 				"to let them continue, use -checkpoint; if the job has reached its time limit, raise -walltime")
 		}
@@ -293,8 +296,8 @@ func (s *supplier) observe(e launch.Event) error {
 // awaitExit gives the clients time to kill their tasks and remove their files. Slurm then records their jobs as completed.
 func (s *supplier) awaitExit(ctx context.Context) {
 	timeout := exitTimeout
-	if s.req.Failure.Checkpoint {
-		timeout += request.CheckpointGrace
+	if s.settings.Task.Checkpoint {
+		timeout += target.CheckpointGrace
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

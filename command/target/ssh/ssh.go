@@ -16,10 +16,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/localagent"
-	"github.com/sheaf-run/agent/command/run/execution"
-	"github.com/sheaf-run/agent/command/run/execution/cluster"
-	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/target/temporary"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -42,23 +39,23 @@ const (
 )
 
 // Kind adds the flags of this target, and returns its row.
-func Kind(flags *pflag.FlagSet) execution.Kind {
+func Kind(flags *pflag.FlagSet) target.Kind {
 	binaries := flags.StringArray("agent-binary", nil,
 		"with -on ssh, -on kubernetes or -via: the agent's `FILE` for hosts of another architecture; may be repeated")
 	hostCache := flags.String("host-cache", "",
 		"with -on ssh: hosts keep the files that they get in this `PATH`, below their home unless it is absolute")
-	return execution.Kind{
-		Traits:   request.Traits{Name: "ssh", Remote: true},
+	return target.Kind{
+		Traits:   target.Traits{Name: "ssh", Remote: true, Path: "${node.attr." + launch.PathAttribute + "}"},
 		Argument: "HOST,HOST",
 		Flags:    []string{"agent-binary", "host-cache"},
-		New: func(env execution.Env, req *request.Request, hosts string) (execution.Target, error) {
-			return newTarget(env, req, hosts, *binaries, *hostCache)
+		New: func(env target.Env, settings target.Settings, hosts string) (target.Target, error) {
+			return newTarget(env, settings, hosts, *binaries, *hostCache)
 		},
 	}
 }
 
-func newTarget(env execution.Env, req *request.Request, hosts string, binaries []string, hostCache string) (execution.Target, error) {
-	s := &supplier{ui: env.UI, req: req, hostCache: hostCache, hosts: strings.Split(hosts, ",")}
+func newTarget(env target.Env, settings target.Settings, hosts string, binaries []string, hostCache string) (target.Target, error) {
+	s := &supplier{ui: env.UI, settings: settings, hostCache: hostCache, hosts: strings.Split(hosts, ",")}
 	if err := sheaf.CheckSSHHosts(s.hosts); err != nil {
 		return nil, exit.Usagef("-on %q: %s", "ssh:"+hosts, phrase.WithHint(err))
 	}
@@ -67,15 +64,14 @@ func newTarget(env execution.Env, req *request.Request, hosts string, binaries [
 		return nil, exit.Usagef("%v", err)
 	}
 	s.connector.OnMessage = func(line string) { env.UI.Notef("%s", line) }
-	loginPath := map[string]string{"PATH": "${node.attr." + launch.PathAttribute + "}"}
-	return cluster.NewTemporary(env, req, temporary.Options{Supply: s.supply, Env: loginPath}), nil
+	return &target.Temporary{Env: env, Supply: s.supply}, nil
 }
 
 // supplier supplies a temporary cluster with one node on each host. It ignores the demand: the user has named the hosts, and a wrong one
 // is reported before anything runs.
 type supplier struct {
 	ui        *output.UI
-	req       *request.Request
+	settings  target.Settings
 	hosts     []string
 	hostCache string
 	connector launch.Connector
@@ -188,7 +184,7 @@ func (s *supplier) supervise(ctx context.Context, host string, conn *launch.Conn
 			}
 			conn, err = s.connect(ctx, host, false)
 		case <-ctx.Done():
-			if s.req.Failure.Checkpoint {
+			if s.settings.Task.Checkpoint {
 				conn.Stop(launch.LeaveTimeout)
 			} else {
 				conn.Stop(leaveTimeout)
@@ -202,9 +198,9 @@ func (s *supplier) supervise(ctx context.Context, host string, conn *launch.Conn
 // warnBroken says what a broken connection costs.
 func (s *supplier) warnBroken(host string) {
 	loss := "start again"
-	if s.req.Failure.Checkpoint && s.req.Remote.SharedFS {
+	if s.settings.Task.Checkpoint && s.settings.SharedFS {
 		loss = "run again"
-	} else if s.req.Failure.Checkpoint {
+	} else if s.settings.Task.Checkpoint {
 		loss = "start again without what they have added to their checkpoints, which are saved only when a task exits"
 	}
 	s.ui.Warnf("the connection to %s broke: the tasks that ran there %s", phrase.Escape(host), loss)

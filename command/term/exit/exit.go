@@ -2,6 +2,7 @@
 package exit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,6 +76,14 @@ func IsCancelled(err error) bool {
 		return false
 	}
 	return Code(err) == Interrupted || Code(err) == Cancelled
+}
+
+// WithOutcome returns the error of a command that has waited for runs. It has the code of their silent outcome, unless that is nil.
+func WithOutcome(err, outcome error) error {
+	if err == nil || outcome == nil {
+		return cmp.Or(err, outcome)
+	}
+	return &Error{Code: Code(outcome), Err: err}
 }
 
 // ForRun returns the silent error of a command that waited for a run, or nil if the run succeeded.

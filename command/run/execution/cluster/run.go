@@ -10,12 +10,16 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/execution/copies"
 	"github.com/sheaf-run/agent/command/run/execution/sharedfs"
 	"github.com/sheaf-run/agent/command/run/orphan"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/target"
+	"github.com/sheaf-run/agent/command/target/unfinished"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -23,12 +27,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const (
-	// flushTimeout bounds the wait for results before a run is stopped. Tasks that ignore SIGTERM delay Ctrl-C by that much.
-	flushTimeout = 5 * time.Second
-	// waitingDelay is the interval at which a run that has not started is checked for the reason.
-	waitingDelay = 5 * time.Second
-)
+// waitingDelay is the interval at which a run that has not started is checked for the reason.
+const waitingDelay = 5 * time.Second
 
 // transport is how remote tasks get the caller's files, and how theirs get back.
 type transport interface {
@@ -45,7 +45,7 @@ type transport interface {
 
 // run is one job on a cluster.
 type run struct {
-	target    *Target
+	executor  *executor
 	ui        *output.UI
 	req       *request.Request // in a feed, it may have its own -j
 	in        execution.Inputs
@@ -55,12 +55,11 @@ type run struct {
 	leavesOut bool // the run has become an orphan, whose {out} the next command commits
 }
 
-// NewRun implements [execution.Target].
-func (t *Target) NewRun(in execution.Inputs) execution.Run {
+func (e *executor) NewRun(in execution.Inputs) execution.Run {
 	req := in.Work.Request
-	r := &run{target: t, ui: t.env.UI, req: req, in: in, scratch: execution.NewScratch(req)}
+	r := &run{executor: e, ui: e.env.UI, req: req, in: in, scratch: execution.NewScratch(req)}
 	if req.OnCopies() {
-		r.transport = copies.New(r.ui, t.client, in, r.scratch)
+		r.transport = copies.New(r.ui, e.client, in, r.scratch)
 	} else {
 		r.transport = sharedfs.New(r.ui, in, r.scratch)
 	}
@@ -68,14 +67,14 @@ func (t *Target) NewRun(in execution.Inputs) execution.Run {
 }
 
 func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s execution.Settings, err error) {
-	t := r.target
+	e := r.executor
 	env, err := r.req.ForwardedEnv()
 	if err != nil {
 		return s, err
 	}
 	maps.Copy(env, r.in.Work.Command.Functions())
 	if len(spec.Inputs) > 0 { // URLs, which not every node may read
-		if _, err := t.capacity.probe(ctx, t.client, r.req, t.namespace(), spec.Inputs); err != nil {
+		if _, err := e.capacity.probe(ctx, e.client, r.req, e.namespace(), spec.Inputs); err != nil {
 			return s, err
 		}
 	}
@@ -83,14 +82,20 @@ func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s execution.
 	if err != nil {
 		return s, err
 	}
-	return execution.Settings{Driver: t.capacity.driver, Configure: func(job *sheaf.Job) {
-		job.Task.Resources = t.capacity.need
-		t.adapt(job, r.req.Tasks.Jobs, env)
+	return execution.Settings{Driver: e.capacity.driver, Configure: func(job *sheaf.Job) {
+		job.Task.Resources = e.capacity.need
+		job.Namespace = e.namespace()
+		if jobs := r.req.Tasks.Jobs; jobs > 0 {
+			job.Parallelism = &sheaf.Parallelism{Constant: jobs}
+		}
+		if job.Task.Driver == request.Exec {
+			flagjob.AddTaskEnv(&job.Task, env)
+		}
 		configure(job)
-		if job.Split != nil && !t.capacity.canSkipHidden {
+		if job.Split != nil && !e.capacity.canSkipHidden {
 			job.Split.SkipHidden = false
 		}
-		if t.capacity.hasSeveralNodes && r.in.Work.Command.HasFixedProgram() {
+		if e.capacity.hasSeveralNodes && r.in.Work.Command.HasFixedProgram() {
 			workload.SetMeta(job, localexec.SameProgramMeta, "true")
 		}
 	}}, nil
@@ -101,21 +106,22 @@ func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow execution.Foll
 		r.in.Checkpoints.UseInPlace(job)
 	}
 	id := sheaf.NewRunID(job.Name)
-	r.in.Work.URLs.Connect(ctx, r.target.client, id)
-	keeper := copies.NewKeeper(ctx, r.ui, r.target.client)
+	r.in.Work.URLs.Connect(ctx, r.executor.client, id)
+	keeper := upload.NewKeeper(ctx, r.ui, r.executor.client)
 	defer keeper.Close()
-	if err := keeper.Resolve(ctx, job, copies.Progress(r.ui)); err != nil {
+	if err := keeper.Resolve(ctx, job, upload.Printers(r.ui)); err != nil {
 		return execution.Result{}, err
 	}
 	if r.req.OnCopies() && r.req.On.Remote { // the archive of -image
-		if err := keeper.ResolvePrograms(ctx, job, copies.Progress(r.ui)); err != nil {
+		if err := keeper.ResolvePrograms(ctx, job, upload.Printers(r.ui)); err != nil {
 			return execution.Result{}, err
 		}
 	}
 	if !r.req.Remote.Detach {
 		r.transport.Deliver(ctx, id, job)
 	}
-	if r.target.temporary != nil {
+	r.req.On.AddPath(job)
+	if r.executor.temporary != nil {
 		return r.executeTemporary(ctx, api.SubmitRequest{ID: id, Job: *job}, follow)
 	}
 	return execution.Result{}, r.executeStanding(ctx, api.SubmitRequest{ID: id, Job: *job}, follow)
@@ -123,23 +129,30 @@ func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow execution.Foll
 
 // executeTemporary runs a job on a cluster whose runs end with it.
 func (r *run) executeTemporary(ctx context.Context, req api.SubmitRequest, follow execution.FollowFunc) (result execution.Result, err error) {
-	nodes, checkpoints := r.target.temporary, r.in.Checkpoints
+	nodes, checkpoints := r.executor.temporary, r.in.Checkpoints
 	if r.req.Remote.SharedFS {
-		tracker := orphan.Open(r.in.State.Dir)
-		if err := tracker.AddInPlace(r.in, "", ""); err != nil {
+		tracker := unfinished.Open(r.in.State.Dir)
+		if err := orphan.Expect(tracker, r.in, "", ""); err != nil {
 			return result, err
 		}
 		defer tracker.ClearInPlace()
 	}
-	defer r.target.env.Linger(ctx)()
+	defer r.executor.env.Linger(ctx)()
+	if share := nodes.Target.ShareDirs; share != nil && !r.req.Feed { // the runs of a feed share the nodes
+		share(r.sharedDirs())
+		defer nodes.StopNodes() // their tasks write to directories that are removed next
+	}
 	accepted, err := r.submitAndFollow(ctx, req, follow)
+	if accepted && exit.Code(err) == exit.Interrupted {
+		err = &exit.Error{Code: exit.Interrupted}
+	}
 	if checkpoints.Dir() == "" {
 		return result, err
 	}
 	nodes.StopNodes() // stopped tasks save their checkpoints
 	if accepted && r.req.OnCopies() {
 		ctx = context.WithoutCancel(ctx)
-		if summary, _, err := r.target.client.Summary(ctx, string(req.ID), api.Read{}); err == nil {
+		if summary, _, err := r.executor.client.Summary(ctx, string(req.ID), api.Read{}); err == nil {
 			result.Warnings = summary.Warnings // they name the checkpoints that cannot be saved
 		}
 		checkpoints.Fetch(ctx, nodes.Agent().Checkpoints(req.ID))
@@ -147,20 +160,31 @@ func (r *run) executeTemporary(ctx context.Context, req api.SubmitRequest, follo
 	return result, err
 }
 
+// sharedDirs returns the directories that nodes must see to work in place, besides the working directory.
+func (r *run) sharedDirs() (dirs []string) {
+	if out := r.in.Out.Dir; out != nil {
+		dirs = append(dirs, out.Hidden(""))
+	}
+	if dir := r.in.Checkpoints.Dir(); dir != "" {
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
 // executeStanding runs a job on a cluster that outlives this command. It leaves what the next command needs to deal with the run.
 func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow execution.FollowFunc) error {
-	t, state, out := r.target, r.in.State, r.in.Out.Dir
-	tracker := orphan.Open(state.Dir)
-	tracker.StopEarlier(ctx, t.env, t.namespace())
+	e, state, out := r.executor, r.in.State, r.in.Out.Dir
+	tracker := unfinished.Open(state.Dir)
+	target.StopUnfinished(ctx, e.env, tracker, e.namespace())
 	if err := errors.Join(tracker.Add(req.ID), state.Done.NoteRun(string(req.ID))); err != nil {
 		return err
 	}
 	if r.req.Remote.SharedFS {
-		if err := tracker.AddInPlace(r.in, req.ID, t.env.Conn.Config().Region); err != nil {
+		if err := orphan.Expect(tracker, r.in, req.ID, e.env.Conn.Config().Region); err != nil {
 			return err
 		}
 	}
-	defer t.env.Linger(ctx)()
+	defer e.env.Linger(ctx)()
 	accepted, err := r.submitAndFollow(ctx, req, follow)
 
 	apiErr, isAPIError := errors.AsType[*sheaf.Error](err)
@@ -174,9 +198,9 @@ func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow
 		r.leavesOut = true
 	}
 	if err != nil && !wasUnsent {
-		stopErr := execution.Stop(ctx, t.client, string(req.ID))
+		stopErr := target.Stop(ctx, e.client, string(req.ID))
 		if stopErr != nil && sheaf.ClassOf(stopErr) != sheaf.Denied {
-			r.ui.Warnf("run %s may continue: %v\nagent job stop %s", req.ID, stopErr, t.env.Conn.RunArgs(req.ID))
+			r.ui.Warnf("run %s may continue: %v\nagent job stop %s", req.ID, stopErr, e.env.Conn.RunArgs(req.ID))
 			return err
 		}
 	}
@@ -186,41 +210,32 @@ func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow
 
 // submitAndFollow reports whether the cluster is known to have accepted the run.
 func (r *run) submitAndFollow(ctx context.Context, req api.SubmitRequest, follow execution.FollowFunc) (accepted bool, err error) {
-	t, id := r.target, string(req.ID)
-	reply, err := t.submit(ctx, req)
+	e, id := r.executor, string(req.ID)
+	reply, err := e.conn.Submit(ctx, req)
 	if err != nil {
 		return false, err
 	}
+	e.conn.SetLast(reply.Run)
 	r.ui.WarnEscaped(reply.Warning)
 	if r.req.Remote.Detach {
 		return true, r.printDetached(reply.Run)
 	}
 
-	s := execution.Submission{Client: t.client, ID: id, BeforeStop: func(ctx context.Context) { r.flush(ctx, id) }}
+	s := execution.Submission{Client: e.client, ID: id, BeforeStop: func(ctx context.Context) { e.conn.Flush(ctx, req.ID) }}
 	if r.in.Work.HoldsStdout() {
 		s.Spool = func() (string, error) { return r.scratch.Path("log-") }
 	}
 	if r.req.OnTemporaryNodes() && r.req.OnCopies() {
-		s.AnyCheckpoint = t.temporary.Agent().GotCheckpoints
+		s.AnyCheckpoint = e.temporary.Agent().GotCheckpoints
 	}
 	r.transport.Attach(&s)
 	defer r.transport.WarnAboutRun()
-	if t.temporary == nil || !t.temporary.ReportsWaiting() {
+	if e.temporary == nil || !e.temporary.Target.ReportsWaiting {
 		waitCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go r.explainWaiting(waitCtx, id)
 	}
-	return true, t.whileSupplied(ctx, func(ctx context.Context) error { return follow(ctx, s) })
-}
-
-// flush collects the results of the tasks that have exited, before the run is stopped.
-func (r *run) flush(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
-	defer cancel()
-	err := execution.Evict(ctx, r.target.client, id)
-	if err != nil && !errors.Is(ctx.Err(), context.Canceled) { // the follower cancels it at the end of the run
-		r.ui.Warnf("some tasks have not reported their end: if they have just succeeded, their results are discarded")
-	}
+	return true, e.conn.While(ctx, func(ctx context.Context) error { return follow(ctx, s) })
 }
 
 func (r *run) printDetached(stub sheaf.RunStub) error {
@@ -228,14 +243,14 @@ func (r *run) printDetached(stub sheaf.RunStub) error {
 		return err
 	}
 	_, err := fmt.Fprintln(r.ui.Stdout, stub.ID)
-	r.ui.Hintf("to follow it: agent job status -watch %s", r.target.env.Conn.RunArgs(stub.ID))
+	r.ui.Hintf("to follow it: agent job status -watch %s", r.executor.env.Conn.RunArgs(stub.ID))
 	return err
 }
 
 // explainWaiting says once why no task has started, as on a busy cluster.
 func (r *run) explainWaiting(ctx context.Context, id string) {
 	for wait.Sleep(ctx, waitingDelay) == nil {
-		s, _, err := r.target.client.Summary(ctx, id, api.Read{})
+		s, _, err := r.executor.client.Summary(ctx, id, api.Read{})
 		if s.Partitions.Running+s.Partitions.Succeeded+s.Partitions.Failed > 0 {
 			return
 		}

@@ -96,7 +96,7 @@ func (t *Transport) Describe(ctx context.Context, spec *flagjob.InPlace) (config
 		spec.Argv = slices.Concat(w.ShellCommand(fmt.Sprintf(`umask %03o && exec "$@"`, workload.CallerUmask)), spec.Argv)
 	}
 
-	t.keeper = NewKeeper(ctx, t.ui, t.client)
+	t.keeper = upload.NewKeeper(ctx, t.ui, t.client)
 	t.receiver = newReceiver(t.in, paths, selected.tasks, t.keeper)
 	t.in.Out.OnTable = t.receiver.files.NoteResult
 	if err := t.upload(ctx, tree, generated, spec, workspace); err != nil {
@@ -126,7 +126,7 @@ func (t *Transport) upload(ctx context.Context, tree *project.Tree, generated []
 		if len(layer.files) == 0 {
 			continue
 		}
-		sent, err := t.keeper.Send(ctx, upload.Tree{Root: tree.Root(), Files: layer.files}, Progress(t.ui)("the "+layer.name+" files"))
+		sent, err := t.keeper.Send(ctx, upload.Tree{Root: tree.Root(), Files: layer.files}, upload.Printers(t.ui)("the "+layer.name+" files"))
 		if err != nil {
 			return err
 		}
@@ -135,24 +135,6 @@ func (t *Transport) upload(ctx context.Context, tree *project.Tree, generated []
 		spec.Inputs = append(slices.Clip(spec.Inputs), input)
 	}
 	return nil
-}
-
-// NewKeeper returns what sends the files of a run, and sends them again if their node is lost.
-func NewKeeper(ctx context.Context, ui *output.UI, client *api.Client) *upload.Keeper {
-	return upload.NewKeeper(ctx, client, func(err error) {
-		ui.Warnf("a node with uploaded files is lost, and they cannot be sent again: %s\n"+
-			"tasks that need them fail unless it returns; then repeat the command", phrase.Escape(err.Error()))
-	})
-}
-
-// Progress returns what shows the progress of each upload.
-func Progress(ui *output.UI) func(label string) func(upload.Progress) {
-	return func(label string) func(upload.Progress) {
-		if ui.Quiet {
-			return nil
-		}
-		return upload.Printer(ui.Stderr, label)
-	}
 }
 
 // openHistory opens the list of the files that earlier runs have returned. If it returns nil, they travel like any others.

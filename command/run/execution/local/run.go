@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/netfs"
@@ -24,7 +25,7 @@ import (
 
 // run is one job on this machine.
 type run struct {
-	env         execution.Env
+	env         target.Env
 	req         *request.Request
 	work        *workload.Work
 	out         *place.Out

@@ -12,15 +12,16 @@ import (
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // The traits of the usual targets.
 var (
-	Local   = request.Traits{Name: "local", Local: true, Inherits: true}
-	SSH     = request.Traits{Name: "ssh", Remote: true}
-	Slurm   = request.Traits{Name: "slurm", Remote: true, SharedFS: true, Inherits: true}
-	Cluster = request.Traits{Name: "cluster", Remote: true, Standing: true, MayHavePods: true}
+	Local   = target.Traits{Name: "local", Local: true, Inherits: true}
+	SSH     = target.Traits{Name: "ssh", Remote: true}
+	Slurm   = target.Traits{Name: "slurm", Remote: true, SharedFS: true, Inherits: true}
+	Cluster = target.Traits{Name: "cluster", Remote: true, Standing: true, MayHavePods: true}
 )
 
 // NewUI returns a UI without stdin, and what it writes.
@@ -30,7 +31,7 @@ func NewUI() (ui *output.UI, stdout, stderr *bytes.Buffer) {
 }
 
 // Parse parses the arguments of `agent run`, which are separated by spaces. Flags have two dashes.
-func Parse(on request.Traits, line string) (*request.Request, error) {
+func Parse(on target.Traits, line string) (*request.Request, error) {
 	c := &cobra.Command{Use: "run"}
 	flags := request.Bind(c.Flags())
 	if err := c.ParseFlags(strings.Fields(line)); err != nil {
@@ -41,7 +42,7 @@ func Parse(on request.Traits, line string) (*request.Request, error) {
 }
 
 // Work returns the planned work of a command line whose items are these values. Without any, the command runs once.
-func Work(t *testing.T, on request.Traits, line string, values ...string) *workload.Work {
+func Work(t *testing.T, on target.Traits, line string, values ...string) *workload.Work {
 	t.Helper()
 	req, err := Parse(on, line)
 	if err != nil {

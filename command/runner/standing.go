@@ -1,15 +1,15 @@
-package submit
+package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
@@ -17,63 +17,61 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// SubmitStanding stores a standing job in the cluster. With -now it also starts a run and follows it.
-func (r *Submitter) SubmitStanding(c *cobra.Command, job *sheaf.Job) error {
-	if r.Local {
-		return exit.Usagef("-local ends with its run, so nobody could keep the job's schedule\n" +
-			"submit it to a cluster, or leave periodic, trigger and on_request out")
-	}
-	if len(r.Builder.Params.Assignments) > 0 || r.Now {
-		if !r.Now {
-			return exit.Usagef("-param sets values for one run, and only -now starts one\nadd -now, or change the default of the parameter")
+// store stores standing jobs in order, after the cluster has checked all of them. With -now it also starts a run, and follows it.
+func (s *session) store(ctx context.Context) error {
+	p, client := s.pipeline, s.conn.Client()
+	if !p.IsSingle || pipeline.ListsDirectory(p.Jobs[0]) {
+		reply, err := client.CheckStanding(ctx, p.Jobs...)
+		if err != nil && !p.IsSingle { // otherwise storing the job reports it, also on a cluster that cannot check
+			return err
 		}
-		if _, err := r.Builder.Params.Apply(job); err != nil {
+		s.UI.WarnEscaped(reply.Warnings...)
+	}
+	var stored []sheaf.Standing
+	var names []string
+	for _, job := range p.Jobs {
+		standing, err := client.PutStanding(ctx, *job)
+		if err != nil {
+			if len(stored) > 0 {
+				s.UI.Warnf("only these jobs were stored: %s\nsubmit the file again", strings.Join(names, ", "))
+			}
+			return err
+		}
+		stored, names = append(stored, standing), append(names, job.Name)
+		if s.Conn.Config().Region != s.selectedRegion {
+			s.warnDuplicateStanding(ctx, job)
+		}
+		s.warnUploads(job)
+		s.hintMatches(standing)
+	}
+	if s.Now {
+		return s.start(ctx, stored[0])
+	}
+	warnStoredLimit(ctx, s.UI, client, stored[0].Namespace)
+	ignored.Standing.Warn(s.UI, s.Command)
+	return s.printStored(stored, names)
+}
+
+func (s *session) printStored(stored []sheaf.Standing, names []string) error {
+	var value any = stored
+	if s.pipeline.IsSingle {
+		value = stored[0]
+	}
+	if ok, err := s.UI.Encode(value, names...); ok {
+		return err
+	}
+	for _, standing := range stored {
+		if _, err := fmt.Fprintf(s.UI.Stdout, "%s version %d: %s\n", standing.Name, standing.Version, output.NextStart(standing)); err != nil {
 			return err
 		}
 	}
-	if r.Now {
-		if err := r.CheckResultDir(job); err != nil {
-			return err
-		}
-	}
-	selectedRegion := r.Conn.Config().Region
-	client, err := r.Conn.HomeClient(c.Context(), job)
-	if err != nil {
-		return err
-	}
-	if err := r.Upload(c.Context(), client, job); err != nil {
-		return err
-	}
-	if listsDirectory(job) {
-		reply, _ := client.CheckStanding(c.Context(), job) // storing it reports errors
-		r.UI.WarnEscaped(reply.Warnings...)
-	}
-	standing, err := client.PutStanding(c.Context(), *job)
-	if err != nil {
-		return err
-	}
-	if r.Conn.Config().Region != selectedRegion {
-		r.warnDuplicateStanding(c.Context(), job)
-	}
-	r.warnUploads(job)
-	r.hintMatches(standing)
-	if r.Now {
-		return r.StartStanding(c.Context(), client, standing)
-	}
-	warnStoredLimit(c.Context(), r.UI, client, standing.Namespace)
-	ignored.Standing.Warn(r.UI, c)
-	if ok, err := r.UI.Encode(standing, standing.Name); ok {
-		return err
-	}
-	_, err = fmt.Fprintf(r.UI.Stdout, "%s version %d: %s\n", standing.Name, standing.Version, output.NextStart(standing))
-	scope := r.Conn.NamespaceFlag()
-	r.UI.Hintf("start a run now: %s · its runs: agent job list %s-filter 'name == %q'",
-		r.StartCommand(job), scope, standing.Name)
-	return err
+	s.UI.Hintf("start a run now: %s · its runs: agent job list %s-filter 'name == %q'",
+		s.StartCommand(s.pipeline.Jobs[0]), s.Conn.NamespaceFlag(), names[0])
+	return nil
 }
 
 // hintMatches says which inputs of a stored job are matched by day.
-func (r *Submitter) hintMatches(job sheaf.Standing) {
+func (r *Runner) hintMatches(job sheaf.Standing) {
 	var matches []string
 	for _, in := range job.Inputs {
 		if in.Match != "" {
@@ -86,7 +84,7 @@ func (r *Submitter) hintMatches(job sheaf.Standing) {
 }
 
 // StartCommand returns the command that starts a standing job, with the values of -param and those that it still needs.
-func (r *Submitter) StartCommand(job *sheaf.Job) string {
+func (r *Runner) StartCommand(job *sheaf.Job) string {
 	command := "agent standing start " + r.Conn.NamespaceFlag() + job.Name
 	given, _ := r.Builder.Params.Values() // that command reports errors
 	for _, p := range job.Parameters {
@@ -100,7 +98,7 @@ func (r *Submitter) StartCommand(job *sheaf.Job) string {
 }
 
 // warnDuplicateStanding warns if the agent's own region also has a standing job that was just submitted to another region.
-func (r *Submitter) warnDuplicateStanding(ctx context.Context, job *sheaf.Job) {
+func (r *Runner) warnDuplicateStanding(ctx context.Context, job *sheaf.Job) {
 	local, err := r.Conn.RegionClient("")
 	if err != nil {
 		return
@@ -116,41 +114,51 @@ func (r *Submitter) warnDuplicateStanding(ctx context.Context, job *sheaf.Job) {
 }
 
 // StartStanding starts a run of a standing job, and follows it.
-func (r *Submitter) StartStanding(ctx context.Context, client *api.Client, standing sheaf.Standing) error {
-	params, err := r.Builder.Params.Values()
+func (r *Runner) StartStanding(ctx context.Context, client *api.Client, name string) error {
+	s := r.newSession(true)
+	s.attach(target.Standing{Env: r.Env}.Attach(client))
+	return s.start(ctx, sheaf.Standing{Name: name})
+}
+
+func (s *session) start(ctx context.Context, standing sheaf.Standing) error {
+	params, err := s.Builder.Params.Values()
 	if err != nil {
 		return err
 	}
-	id := r.runID(standing.Name)
-	reply, err := r.createRun(ctx, id, func() (api.SubmitReply, error) {
+	client, id := s.conn.Client(), cmp.Or(sheaf.RunID(s.ID), sheaf.NewRunID(standing.Name))
+	reply, err := target.CreateRun(ctx, s.UI, func() (api.SubmitReply, error) {
 		return client.StartStanding(ctx, standing.Namespace, standing.Name,
-			api.StandingStart{ID: id, Params: params, Hold: r.Hold, Rerun: r.rerun})
+			api.StandingStart{ID: id, Params: params, Hold: s.Hold, Rerun: s.Rerun})
 	})
 	if err != nil {
+		pipeline.WarnMaybeCreated(s.UI, id, err)
 		return err
 	}
 	if !reply.Created {
-		r.UI.Hintf("run %s exists, so nothing new starts; for a new run, choose another -id", id)
+		s.UI.Hintf("run %s exists, so nothing new starts; for a new run, choose another -id", id)
 	}
 	run, _, err := client.Run(ctx, string(id), api.Read{})
 	if err == nil { // follow reports errors
-		r.hintStartValues(&run.Job)
-		if !r.Now {
-			r.warnUploads(&run.Job)
+		s.hintStartValues(&run.Job)
+		if !s.Now {
+			s.warnUploads(&run.Job)
 		}
 	}
-	return r.follow(ctx, client, reply)
+	s.UI.WarnEscaped(reply.Warning)
+	s.pipeline.Runs = []sheaf.RunStub{reply.Run}
+	s.conn.SetLast(reply.Run)
+	return s.follow(ctx)
 }
 
 // warnUploads warns if a standing job has uploads.
-func (r *Submitter) warnUploads(job *sheaf.Job) {
+func (r *Runner) warnUploads(job *sheaf.Job) {
 	if warning := output.FixedUploads(job); warning != "" {
 		r.UI.Warn(warning)
 	}
 }
 
 // hintStartValues shows the values of a start that its user has not typed.
-func (r *Submitter) hintStartValues(job *sheaf.Job) {
+func (r *Runner) hintStartValues(job *sheaf.Job) {
 	if slices.ContainsFunc(job.Parameters, func(p sheaf.JobParameter) bool { return p.SetBy == sheaf.SetByDefault }) {
 		r.UI.Hintf("parameters: %s", progress.FormatParameters(job.Parameters))
 	}

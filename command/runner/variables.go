@@ -1,6 +1,7 @@
-package pipeline
+package runner
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"regexp"
@@ -8,16 +9,52 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// AddEnv adds variables to the tasks of a job. A variable that a task sets itself stays as it is. PATH goes only to exec tasks, because
+// addVariables gives the tasks of the jobs what the style and the target add to their own variables.
+func (r *Runner) addVariables(jobs []*sheaf.Job) {
+	var unsent []string
+	for _, job := range jobs {
+		if r.Style.InheritsVariables {
+			unsent = append(unsent, r.inheritVariables(job)...)
+		} else if r.On.Inherits {
+			flagjob.InheritPath(job)
+		}
+		r.On.AddPath(job)
+	}
+	if len(unsent) > 0 && r.WarnUnsent != nil {
+		r.WarnUnsent(unsent)
+	}
+}
+
+// inheritVariables gives the tasks the variables of -env. Where they cannot have all of the caller's, exec tasks also get the forwarded
+// ones and the functions that they call. It returns the others that they read.
+func (r *Runner) inheritVariables(job *sheaf.Job) (unsent []string) {
+	if r.On.Local && job.Task.Setup != nil {
+		job.Task.Setup = withSetupEnv(&job.Task, inheritedBySetup(r.Builder.Env))
+	}
+	addEnv(r.UI, job, r.Builder.Env)
+	for _, task := range job.Tasks() {
+		if task.Driver == "exec" && !r.On.Inherits {
+			command := fmt.Sprint(task.Config)
+			flagjob.AddTaskEnv(task, shellscript.ExportedFunctions([]string{command}))
+			flagjob.AddTaskEnv(task, r.Forwarded)
+			unsent = append(unsent, flagjob.UnsentVariables(command, task.Env)...)
+		}
+	}
+	return unsent
+}
+
+// addEnv adds variables to the tasks of a job. A variable that a task sets itself stays as it is. PATH goes only to exec tasks, because
 // an image or a module has its own.
-func AddEnv(ui *output.UI, job *sheaf.Job, env map[string]string) {
+func addEnv(ui *output.UI, job *sheaf.Job, env map[string]string) {
 	for _, task := range job.Tasks() {
 		merged := map[string]string{}
 		maps.Copy(merged, env)
@@ -30,24 +67,14 @@ func AddEnv(ui *output.UI, job *sheaf.Job, env map[string]string) {
 				ignored.TaskVariable.With(task.Name, job.Name).WarnOf(ui, "-env "+phrase.Escape(name))
 			}
 		}
-		AddTaskEnv(task, merged)
+		flagjob.AddTaskEnv(task, merged)
 		if task.Setup != nil {
 			task.Setup = withSetupEnv(task, env)
 		}
 	}
 }
 
-// AddTaskEnv adds variables to a task, except those that it sets itself.
-func AddTaskEnv(task *sheaf.Task, env map[string]string) {
-	merged := map[string]string{}
-	for name, value := range env {
-		merged[name] = sheaf.EscapeTemplate(value)
-	}
-	maps.Copy(merged, task.Env)
-	task.Env = merged
-}
-
-// inheritedBySetup returns the caller's variables that a setup may use. It leaves out those of -env, which AddEnv adds, and those of
+// inheritedBySetup returns the caller's variables that a setup may use. It leaves out those of -env, which addEnv adds, and those of
 // installers, which the digest of a setup covers already.
 func inheritedBySetup(given map[string]string) map[string]string {
 	env := map[string]string{}

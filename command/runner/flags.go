@@ -1,9 +1,10 @@
-package submit
+package runner
 
 import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/job/flagjob"
@@ -14,18 +15,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// Bind adds the flags of all commands that start a run on a standing cluster.
+func (r *Runner) Bind(f *pflag.FlagSet) {
+	f.BoolVar(&r.Detach, "detach", false, "start the run, print its ID, and exit")
+	f.BoolVar(&r.Hold, "hold", false, "create the run paused; agent job release starts it; implies -detach")
+	f.BoolVar(&r.Rerun, "rerun", false, "reuse no outputs of earlier runs")
+	f.StringVar(&r.Dir, "o", "", "write the result to this `DIR`")
+	f.StringVar(&r.ID, "id", "", "the run's `ID`; repeated commands with the same ID create only one run")
+	f.DurationVar(&r.Timeout, "timeout", 0, "stop waiting after this time")
+}
+
 // CheckFlags warns about flags that have no effect on how a run is followed, and checks early that -o can be written.
-func (r *Submitter) CheckFlags(c *cobra.Command) error {
+func (r *Runner) CheckFlags(c *cobra.Command) error {
 	r.Detach = r.Detach || r.Hold
 	if r.Timeout < 0 {
 		return exit.Usagef("-timeout %s: must not be negative", r.Timeout)
-	}
-	if r.PrintOnly {
-		ignored.Print.Warn(r.UI, c, connection.AgentFlags...)
-		if r.Local {
-			ignored.Local.Warn(r.UI, c, "namespace")
-		}
-		return nil
 	}
 	if r.Hold {
 		ignored.Hold.Warn(r.UI, c)
@@ -44,15 +48,16 @@ func (r *Submitter) CheckFlags(c *cobra.Command) error {
 	return userfile.CheckWritable(r.Dir)
 }
 
-// WarnLocal warns about settings that need a cluster, and about outputs that end with the temporary agent.
-func (r *Submitter) WarnLocal(c *cobra.Command, job *sheaf.Job) {
-	ignored.Local.Warn(r.UI, c, "namespace")
-	ignored.Local.Warn(r.UI, c, connection.AgentFlags...)
+// WarnTemporary warns about settings that need a standing cluster, and about outputs that end with a temporary one.
+func (r *Runner) WarnTemporary(c *cobra.Command, job *sheaf.Job) {
+	rule, noOutputDir := ignored.OnTarget.With(r.On.Flag()), ignored.Discarded.With(r.On.Flag())
+	rule.Warn(r.UI, c, "namespace")
+	rule.Warn(r.UI, c, connection.AgentFlags...)
 	var defaults sheaf.Job
 	jobspec.Defaults(&defaults)
 	warnIfSet := func(name string, set bool) {
 		if set {
-			ignored.Local.WarnOf(r.UI, name+" in the jobspec")
+			rule.WarnOf(r.UI, name+" in the jobspec")
 		}
 	}
 	warnIfSet("keep", job.Keep != 0)
@@ -61,7 +66,7 @@ func (r *Submitter) WarnLocal(c *cobra.Command, job *sheaf.Job) {
 	if r.Dir != "" || job.Publish != nil {
 		return
 	}
-	ignored.LocalNoOutputDir.Warn(r.UI, c)
+	noOutputDir.Warn(r.UI, c)
 	collect, _ := c.Flags().GetBool("collect") // the builder defines the flag
 	var names []string
 	for _, o := range job.Results() {
@@ -72,18 +77,15 @@ func (r *Submitter) WarnLocal(c *cobra.Command, job *sheaf.Job) {
 	if len(names) > 0 && job.Reuse {
 		r.UI.Progressf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
 	} else if len(names) > 0 {
-		r.UI.Warnf("-local discards the job's outputs (%s) when the run ends\nadd -o DIR to keep them", strings.Join(names, ", "))
+		r.UI.Warnf("%s discards the job's outputs (%s) when the run ends\nadd -o DIR to keep them", r.On.Flag(), strings.Join(names, ", "))
 	}
 	if job.Failure.KeepOutput {
-		ignored.LocalNoOutputDir.WarnOf(r.UI, "keep_output")
+		noOutputDir.WarnOf(r.UI, "keep_output")
 	}
 }
 
 // WarnJobFlags warns about flags that have no effect on this job.
-func (r *Submitter) WarnJobFlags(c *cobra.Command, job *sheaf.Job) {
-	if r.Local && !r.PrintOnly {
-		r.WarnLocal(c, job)
-	}
+func (r *Runner) WarnJobFlags(c *cobra.Command, job *sheaf.Job) {
 	switch {
 	case !job.Stands():
 		ignored.NotStanding.Warn(r.UI, c)
@@ -96,9 +98,9 @@ func (r *Submitter) WarnJobFlags(c *cobra.Command, job *sheaf.Job) {
 }
 
 // CheckResultDir checks that the job's result can be written to the directory of -o.
-func (r *Submitter) CheckResultDir(job *sheaf.Job) error {
+func (r *Runner) CheckResultDir(job *sheaf.Job) error {
 	if r.Dir == "" || r.Detach {
 		return nil
 	}
-	return userfile.CheckJobResult(job, r.Dir, r.Flat, r.Local, r.UI.Warn)
+	return userfile.CheckJobResult(job, r.Dir, r.Flat, !r.On.Standing, r.UI.Warn)
 }

@@ -1,4 +1,4 @@
-package submit
+package target
 
 import (
 	"bytes"
@@ -19,8 +19,8 @@ func TestSubmissionToNoAgentIsNotRepeated(t *testing.T) {
 	}
 	defer client.Close()
 	var stderr bytes.Buffer
-	r := &Submitter{UI: &output.UI{Stderr: &stderr}}
-	if _, err := r.submit(t.Context(), client, &sheaf.Job{Name: "j"}); err == nil || stderr.Len() > 0 {
+	conn := Standing{Env{UI: &output.UI{Stderr: &stderr}}}.Attach(client)
+	if _, err := conn.Submit(t.Context(), api.SubmitRequest{ID: "j-1", Job: sheaf.Job{Name: "j"}}); err == nil || stderr.Len() > 0 {
 		t.Errorf("got %v and %q, want an error and no second attempt", err, stderr.String())
 	}
 }

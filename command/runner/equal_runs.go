@@ -1,4 +1,4 @@
-package submit
+package runner
 
 import (
 	"context"
@@ -14,19 +14,19 @@ import (
 
 // awaitEqualRuns waits for the unfinished runs of jobs with reuse, in order. A run reuses only what is committed when it begins, so beside
 // an equal one it would repeat the rest. That one is most likely this command's own, from before a Ctrl-C.
-func (r *Submitter) awaitEqualRuns(ctx context.Context, client *api.Client, jobs ...*sheaf.Job) error {
-	if r.Detach || r.rerun {
+func (s *session) awaitEqualRuns(ctx context.Context) error {
+	if s.Detach || s.Rerun {
 		return nil
 	}
-	waitCtx, cancel := r.WithTimeout(ctx)
+	waitCtx, cancel := WithTimeout(ctx, s.Timeout, 0)
 	defer cancel()
-	for _, job := range jobs {
+	for _, job := range s.pipeline.Jobs {
 		for job.Reuse {
-			id, found := r.findEqualRun(ctx, client, job)
+			id, found := s.findEqualRun(ctx, job)
 			if !found {
 				break
 			}
-			if err := r.awaitRun(waitCtx, client, id); err != nil {
+			if err := s.awaitRun(waitCtx, id); err != nil {
 				return err
 			}
 		}
@@ -35,13 +35,13 @@ func (r *Submitter) awaitEqualRuns(ctx context.Context, client *api.Client, jobs
 }
 
 // findEqualRun leaves errors to the submission. It ignores the run of -id, which the submission returns.
-func (r *Submitter) findEqualRun(ctx context.Context, client *api.Client, job *sheaf.Job) (id sheaf.RunID, found bool) {
-	plan, _ := client.Plan(ctx, *job)
-	if slices.Contains(plan.Unfinished, sheaf.RunID(r.id)) {
+func (s *session) findEqualRun(ctx context.Context, job *sheaf.Job) (id sheaf.RunID, found bool) {
+	plan, _ := s.conn.Client().Plan(ctx, *job)
+	if slices.Contains(plan.Unfinished, sheaf.RunID(s.ID)) {
 		return "", false
 	}
 	for _, id := range plan.Unfinished {
-		run, _, err := client.Run(ctx, string(id), api.Read{})
+		run, _, err := s.conn.Client().Run(ctx, string(id), api.Read{})
 		if err == nil && hasSameRows(job, &run.Job) {
 			return id, true
 		}
@@ -58,17 +58,17 @@ func hasSameRows(job, submitted *sheaf.Job) bool {
 	return err == nil && table.Digest == submitted.Split.Rows.Digest
 }
 
-func (r *Submitter) awaitRun(ctx context.Context, client *api.Client, id sheaf.RunID) error {
-	r.UI.Notef("waiting for %s, an unfinished run of the same job; what it leaves undone runs afterwards\nto stop it: agent job stop %s",
-		id, r.Conn.RunArgs(id))
+func (s *session) awaitRun(ctx context.Context, id sheaf.RunID) error {
+	s.UI.Notef("waiting for %s, an unfinished run of the same job; what it leaves undone runs afterwards\nto stop it: agent job stop %s",
+		id, s.Conn.RunArgs(id))
 	began := time.Now()
-	_, err := progress.Watch(ctx, r.UI, client, string(id))
-	r.waited += time.Since(began)
+	_, err := progress.Watch(ctx, s.UI, s.conn.Client(), string(id))
+	s.waited += time.Since(began)
 	switch {
 	case err == nil, sheaf.ClassOf(err) == sheaf.NotFound: // it was deleted meanwhile
 		return nil
 	case TimedOut(ctx):
-		return exit.Errorf(exit.TimedOut, "%s has not ended within %s, and nothing was submitted", id, r.Timeout)
+		return exit.Errorf(exit.TimedOut, "%s has not ended within %s, and nothing was submitted", id, s.Timeout)
 	case ctx.Err() != nil:
 		return exit.Errorf(exit.Interrupted, "%s continues, and nothing was submitted", id)
 	}

@@ -1,0 +1,83 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+
+	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// pipelineLayout shows a line for each job, and writes JOB/OUTPUT below -o.
+type pipelineLayout struct {
+	*session
+	variables *variableWatch // nil unless tasks have all variables of the caller
+}
+
+func (l *pipelineLayout) selectJobs(all []*sheaf.Job) ([]*sheaf.Job, error) {
+	jobs, err := pipeline.Prepare(l.Builder, all, l.Only)
+	if err != nil || l.Detach || l.DryRun || l.stores(jobs) {
+		return jobs, err
+	}
+	return jobs, cmp.Or(pipeline.CheckDir(l.UI, jobs, l.Dir), pipeline.CheckBucket(l.UI, jobs, l.Bucket))
+}
+
+func (l *pipelineLayout) begin() {
+	if l.hasShell() {
+		l.variables = watchVariables(l.UI, l.pipeline.Jobs, l.state.Path)
+	}
+}
+
+func (l *pipelineLayout) printDetached() error {
+	runs := l.pipeline.Runs
+	ids := output.RunIDs(runs)
+	if ok, err := l.UI.Encode(runs, ids...); ok {
+		return err
+	}
+	for _, id := range ids {
+		l.UI.Println(id)
+	}
+	if l.Hold {
+		l.UI.Hintf("the runs are paused; start each with: agent job release RUN")
+	} else {
+		l.UI.Hintf("to follow the last one: agent job status -watch %s", l.Conn.RunArgs(runs[len(runs)-1].ID))
+	}
+	return nil
+}
+
+func (l *pipelineLayout) watch(ctx context.Context) ([]sheaf.RunSummary, error) {
+	return l.pipeline.Watch(ctx)
+}
+
+func (l *pipelineLayout) printContinuing(runs []sheaf.RunSummary) {
+	for i, s := range runs {
+		if !s.Status.Terminal() {
+			l.UI.Warnf("%s continues\nto stop it: agent job stop %s", s.ID, l.Conn.RunArgs(s.ID))
+		}
+		if job := l.pipeline.Jobs[i]; l.Dir != "" && hasResults(job) {
+			l.UI.Hintf("to get its outputs: %s", l.resultsCommand(s.ID, filepath.Join(l.Dir, job.Name)))
+		}
+	}
+}
+
+func (l *pipelineLayout) writeUnfinished(ctx context.Context, runs []sheaf.RunSummary) error {
+	return l.pipeline.WriteOutputs(ctx, l.Conn, runs, l.Dir)
+}
+
+func (l *pipelineLayout) finish(ctx context.Context, runs []sheaf.RunSummary) error {
+	if l.variables != nil {
+		l.variables.report(runs)
+	}
+	err := l.pipeline.Finish(ctx, l.Conn, runs, l.Dir)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return l.endEarly(exit.Interrupted, "interrupted")
+	case err == nil && l.Style.ShellDefaults && l.Dir == "" && l.Bucket == nil && slices.ContainsFunc(l.pipeline.Jobs, hasResults):
+		l.UI.Progressf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
+	}
+	return err
+}

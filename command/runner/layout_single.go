@@ -1,0 +1,172 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/sheaf-run/agent/command/job/download"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/progress"
+	"github.com/sheaf-run/agent/data/output/result"
+	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// singleLayout shows the progress of one run in detail, and writes its whole result to -o, with logs.
+type singleLayout struct {
+	*session
+	untune func() // undoes the tuning of this process for short programs
+}
+
+func (l *singleLayout) selectJobs(all []*sheaf.Job) ([]*sheaf.Job, error) {
+	job, params := all[0], l.Builder.Params
+	if job.Stands() && !l.Now {
+		if len(params.Assignments) > 0 {
+			return nil, exit.Usagef("-param sets values for one run, and only -now starts one\n" +
+				"add -now, or change the default of the parameter")
+		}
+		return all, nil
+	}
+	filled, err := params.Apply(job)
+	if err != nil {
+		return nil, err
+	}
+	if !job.Stands() { // otherwise its start sets the values
+		job = filled
+	}
+	return []*sheaf.Job{job}, l.CheckResultDir(job)
+}
+
+func (l *singleLayout) begin() {
+	if l.On.Local {
+		l.untune = localexec.Tune() // before any task starts
+	}
+}
+
+func (l *singleLayout) printDetached() error {
+	run := l.pipeline.Runs[0]
+	if ok, err := l.UI.Encode(run, string(run.ID)); ok {
+		return err
+	}
+	l.UI.Println(run.ID)
+	l.Builder.HintUnsentFiles()
+	if l.Hold {
+		l.UI.Hintf("the run is paused; to start it: agent job release %s", l.Conn.RunArgs(run.ID))
+	} else {
+		l.UI.Hintf("to follow it: agent job status -watch %s", l.Conn.RunArgs(run.ID))
+	}
+	return nil
+}
+
+// printsTaskOutput reports whether the flags request the output of tasks on stdout.
+func (l *singleLayout) printsTaskOutput() bool {
+	return !l.UI.Structured() && (l.Unordered || l.discardsResult())
+}
+
+// discardsResult reports whether the result ends with the temporary cluster.
+func (l *singleLayout) discardsResult() bool { return !l.On.Standing && l.Dir == "" }
+
+func (l *singleLayout) watch(ctx context.Context) (_ []sheaf.RunSummary, err error) {
+	var s sheaf.RunSummary
+	client, id := l.conn.Client(), string(l.pipeline.Runs[0].ID)
+	if l.printsTaskOutput() { // copying a long log takes an eighth longer in a tuned process
+		s, err = progress.WatchOutput(ctx, l.UI, client, id, progress.OutputOptions{Unordered: l.Unordered, BeforeLongLog: l.untune})
+	} else {
+		s, err = progress.Watch(ctx, l.UI, client, id)
+	}
+	if s.Status.Terminal() && progress.IsClosedPipe(err) {
+		err = nil
+	}
+	return []sheaf.RunSummary{s}, err
+}
+
+func (l *singleLayout) printContinuing([]sheaf.RunSummary) {
+	id := l.pipeline.Runs[0].ID
+	runArgs := l.Conn.RunArgs(id)
+	commands := "  follow it:  agent job status -watch " + runArgs + "\n  stop it:    agent job stop " + runArgs
+	if l.Dir != "" {
+		commands += "\n  get -o:     " + l.resultsCommand(id, l.Dir)
+	}
+	fmt.Fprintf(l.UI.Stderr, "%s continues.\n%s\n", id, l.UI.Rewrite(commands))
+}
+
+// resultsCommand returns the command that writes the result of a run to a directory once the run has ended.
+func (r *Runner) resultsCommand(id sheaf.RunID, dir string) string {
+	command := fmt.Sprintf("agent job wait %s && agent job results %[1]s -o %s", r.Conn.RunArgs(id), phrase.ShellQuote(dir))
+	if r.Flat {
+		command += " -flat"
+	}
+	return command
+}
+
+// downloader takes the files of a local agent that will not need them again, instead of copying them.
+func (l *singleLayout) downloader() *download.Downloader {
+	d := &download.Downloader{UI: l.UI, Conn: l.Conn, Client: l.conn.Client()}
+	if l.On.Local && !l.keepsRuns() {
+		d.OpenLocal = l.conn.Agent().OpenOutput
+	}
+	return d
+}
+
+// writeUnfinished leaves a whole result in -o where it is.
+func (l *singleLayout) writeUnfinished(ctx context.Context, runs []sheaf.RunSummary) error {
+	s, dir := runs[0], l.Dir
+	if output.Done(s.Partitions) == 0 {
+		return nil
+	}
+	isWhole := s.Status == sheaf.RunSucceeded // it has ended at the last moment
+	hasWhole, err := result.HasComplete(dir)
+	if err != nil {
+		return fmt.Errorf("read the earlier result: %w", err)
+	}
+	if hasWhole && !isWhole {
+		dir = filepath.Join(dir, result.InterruptedDir)
+	}
+	return l.downloader().Write(ctx, string(s.ID), dir, download.Options{Partial: !isWhole, Flat: l.Flat})
+}
+
+func (l *singleLayout) finish(ctx context.Context, runs []sheaf.RunSummary) (err error) {
+	l.untune() // the tuning is for starting programs; it slows down the writing of the result, which waits for the disk
+	s, client, runArgs := runs[0], l.conn.Client(), ""
+	if l.On.Standing {
+		runArgs = l.Conn.RunArgs(s.ID)
+	}
+	if l.Dir != "" && s.Status != sheaf.RunCancelled {
+		err = l.writeResult(ctx, s)
+	}
+	if l.printsTaskOutput() || l.discardsResult() {
+		err = errors.Join(err, progress.PrintReduce(ctx, l.UI, client, s))
+	}
+	progress.FetchLogGaps(ctx, client, &s)
+	if ok, printErr := l.UI.Encode(s, string(s.ID)); ok {
+		progress.PrintProblems(l.UI, s, runArgs)
+		return exit.WithOutcome(errors.Join(err, printErr), exit.ForRun(s.RunStub))
+	}
+	progress.PrintOutcome(l.UI, l.UI.Stderr, s, runArgs)
+	if len(s.Failures) > 0 || s.Reduce != nil && s.Reduce.State == sheaf.PartitionFailed {
+		l.Builder.HintUnsentFiles()
+	}
+	if l.Dir == "" && s.Status == sheaf.RunSucceeded && l.On.Standing {
+		l.UI.Hintf("logs: agent job logs %s · whole result: agent job results %s -o DIR", runArgs, runArgs)
+	}
+	return exit.WithOutcome(err, exit.ForRun(s.RunStub))
+}
+
+// writeResult also writes the outputs of failed attempts, if those would be deleted with the cluster.
+func (l *singleLayout) writeResult(ctx context.Context, s sheaf.RunSummary) error {
+	d, isMerged := l.downloader(), s.Status != sheaf.RunFailed || s.ResultSHA != ""
+	err := d.Write(ctx, string(s.ID), l.Dir, download.Options{Partial: !isMerged, Flat: l.Flat})
+	if l.On.Standing || !s.KeepOutput {
+		return err
+	}
+	dir := filepath.Join(l.Dir, result.FailedDir)
+	sum, failedErr := d.WriteFailed(ctx, string(s.ID), dir, nil)
+	if sum.Files > 0 {
+		l.UI.Hintf("%s: %s of failed attempts", dir, phrase.Count(sum.Files, "file"))
+	}
+	return errors.Join(err, failedErr)
+}

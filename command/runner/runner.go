@@ -1,0 +1,99 @@
+// Package runner runs the jobs of a jobspec, for every command and on every target. See DESIGN.md.
+package runner
+
+import (
+	"context"
+	"time"
+
+	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/command/target"
+	"github.com/sheaf-run/agent/data/bucket"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Runner has what a command line says about its runs.
+type Runner struct {
+	target.Env
+	Style Style
+	On    target.Traits
+
+	// File is the jobspec, whose path identifies the state. If it is "", the name of the first job does.
+	File string
+	// Uploads means that inputs and programs on this machine travel to the nodes.
+	Uploads bool
+	// Forwarded has the caller's variables for tasks that do not inherit all. WarnUnsent, if set, gets the others that those read.
+	Forwarded  map[string]string
+	WarnUnsent func(names []string)
+
+	// The values of flags.
+	Dir             string         // -o, unless that is a bucket
+	Bucket          *bucket.Prefix // may be nil
+	Only            []string
+	Jobs            int // -j, or 0
+	ID              string
+	Timeout         time.Duration
+	Detach, Hold    bool
+	Now, Rerun      bool
+	Flat, Unordered bool
+	DryRun          bool
+}
+
+// Load reads the jobs of File, for a command that has no flags to override them.
+func (r *Runner) Load(ctx context.Context) ([]*sheaf.Job, error) {
+	r.Builder.ResultDir, r.Builder.LinkEnvironments = r.Dir, r.hasShell()
+	return r.Builder.LoadAll(ctx, r.File, r.Style.ShellDefaults)
+}
+
+// Run runs the jobs that the flags select of all those in a file, and returns their outcome. It stores standing jobs instead.
+func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) error {
+	s := r.newSession(len(all) == 1 && !r.Style.AlwaysPipeline)
+	jobs, err := s.layout.selectJobs(all)
+	if err != nil {
+		return err
+	}
+	if err := r.adapt(jobs); err != nil {
+		return err
+	}
+	state, err := r.openState(jobs)
+	if err != nil {
+		return err
+	}
+	if state != nil {
+		defer state.Close()
+	}
+	s.all, s.state, s.pipeline.Jobs = all, state, jobs
+	if r.Style.SendsMissedFiles {
+		s.pipeline.Missed = pipeline.AttachKnownFiles(r.Builder, jobs, state)
+	}
+	work := target.Work{Jobs: jobs, State: state, NamesLast: r.Style.NamesLast}
+	if r.DryRun && r.On.Standing { // it stops no earlier runs
+		work.State = nil
+	}
+	if work.Shell, err = r.newShell(all); err != nil {
+		return err
+	}
+	return t.Connect(ctx, work, func(conn target.Connection) error {
+		s.attach(conn)
+		keeper := upload.NewKeeper(ctx, r.UI, conn.Client())
+		defer keeper.Close()
+		switch err := s.upload(ctx, keeper); {
+		case err != nil:
+			return err
+		case r.DryRun:
+			return s.pipeline.Plan(ctx)
+		case r.stores(jobs):
+			return s.store(ctx)
+		}
+		return s.execute(ctx)
+	})
+}
+
+// ownsRuns reports whether the runs end with this command.
+func (r *Runner) ownsRuns() bool { return r.Style.AlwaysOwnsRuns || !r.On.Standing }
+
+// stores reports whether the cluster keeps the jobs, instead of running them now. If one job of a file stands, all do.
+func (r *Runner) stores(jobs []*sheaf.Job) bool { return jobs[0].Stands() && !r.ownsRuns() }
+
+// hasShell reports whether tasks behave like commands of the caller's shell.
+func (r *Runner) hasShell() bool { return r.Style.ShellDefaults && r.On.Local }
