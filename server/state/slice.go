@@ -21,6 +21,12 @@ type RunRef struct {
 	ByRequest bool        `json:"byRequest,omitempty"`
 }
 
+// IsSet reports whether it names a run.
+func (r RunRef) IsSet() bool { return r.Run != "" }
+
+// IsForgotten reports whether only the ID of the run is known, because it was deleted before its slice was derived.
+func (r RunRef) IsForgotten() bool { return r.IsSet() && r.Created == 0 }
+
 // Lineage has one run of each of some jobs.
 type Lineage map[string]RunRef
 
@@ -37,6 +43,24 @@ type SliceRun struct {
 	Address      string          `json:"address,omitempty"`      // a digest of where it publishes
 	Unrepeatable bool            `json:"unrepeatable,omitempty"` // see [Run.IsRepeatable]
 }
+
+// HasEnded reports whether the run has ended, in any way.
+func (r *SliceRun) HasEnded() bool { return r.Status != "" }
+
+// Succeeded reports whether the run has ended with a result, which may be gone by now.
+func (r *SliceRun) Succeeded() bool { return r.Status == sheaf.RunSucceeded }
+
+// Failed reports whether the run has failed. A cancelled one has not.
+func (r *SliceRun) Failed() bool { return r.Status == sheaf.RunFailed }
+
+// IsDerived reports whether the record was derived from its run, and not stored when that started. Those from before level 18 are.
+func (r *SliceRun) IsDerived() bool { return r.Recorded == 0 }
+
+// IsSurveyed reports whether the digests of the run's inputs are known.
+func (r *SliceRun) IsSurveyed() bool { return r.Data != nil }
+
+// IsOfStanding reports whether a standing job has started the run. A user may also submit a job of the same name.
+func (r *SliceRun) IsOfStanding() bool { return r.Version > 0 }
 
 // Lineage returns the origin of a run of a job, with the run itself.
 func (r *SliceRun) Lineage(job string) Lineage {
@@ -61,6 +85,24 @@ type Slice struct {
 	// These follow from Values.
 	Key, Date, Names string `json:"-"`
 }
+
+// HasValues reports whether the slice is for some values. A job without parameters has only the slice without them.
+func (s *Slice) HasValues() bool { return s.Key != "" }
+
+// IsDated reports whether one of its values is a date.
+func (s *Slice) IsDated() bool { return s.Date != "" }
+
+// HasRun reports whether a run was ever started for the slice.
+func (s *Slice) HasRun() bool { return s.Last.IsSet() }
+
+// HasResult reports whether one of its runs has succeeded. That may be deleted or lost by now.
+func (s *Slice) HasResult() bool { return s.Good.IsSet() }
+
+// IsBlocked reports whether the log has recorded that the slice cannot start. Its next run ends that.
+func (s *Slice) IsBlocked() bool { return s.Blocked != "" }
+
+// IsSkipped reports whether a user has given up the slice. Its next run ends that.
+func (s *Slice) IsSkipped() bool { return s.Skipped > 0 }
 
 // ShortDigest identifies a value by its JSON.
 func ShortDigest(value any) string {
@@ -145,6 +187,9 @@ func summarize(all, byKey []*Slice) *SliceTable {
 	return t
 }
 
+// IsEmpty reports whether the job has no slice yet.
+func (t *SliceTable) IsEmpty() bool { return len(t.All) == 0 }
+
 // Find returns the slice with a key, or nil.
 func (t *SliceTable) Find(key string) *Slice {
 	if i, ok := slices.BinarySearchFunc(t.byKey, key, compareKey); ok {
@@ -180,6 +225,6 @@ func (t *SliceTable) Without(isRemoved func(*Slice) bool) *SliceTable {
 // NeedsRepair reports whether a slice has failed or is blocked. t may be nil.
 func (t *SliceTable) NeedsRepair() bool {
 	return t != nil && slices.ContainsFunc(t.All, func(s *Slice) bool {
-		return s.Blocked != "" || s.Key != "" && s.Skipped == 0 && s.Last.Status != "" && s.Last.Status != sheaf.RunSucceeded
+		return s.IsBlocked() || s.HasValues() && !s.IsSkipped() && s.Last.HasEnded() && !s.Last.Succeeded()
 	})
 }

@@ -83,7 +83,7 @@ type demand struct {
 func (b *backfill) findRepairs(n *node) (list []sheaf.Params) {
 	var found []*state.Slice
 	for _, job := range appendNew(b.below(n), n.above...) {
-		if job.standing == nil || !job.inherits(n) && !n.inherits(job) || job.hasValues() != n.hasValues() {
+		if !job.stands() || !job.inherits(n) && !n.inherits(job) || job.hasValues() != n.hasValues() {
 			continue
 		}
 		for _, s := range job.allSlices() {
@@ -122,7 +122,7 @@ func (b *backfill) repair(n *node, s *state.Slice, d demand) bool {
 		return isFinished
 	}
 	b.visited[v] = false // a job may read its own result
-	if len(n.leads) == 0 && s.Key != "" {
+	if !n.hasLeads() && s.HasValues() {
 		s = cmp.Or(n.find(s.Values), s)
 	}
 	starts := len(b.out.Starts)
@@ -135,9 +135,9 @@ func (b *backfill) repair(n *node, s *state.Slice, d demand) bool {
 
 func (b *backfill) repairRow(r *row, d demand) bool {
 	n := r.node
-	isGone := d.isReadable && (b.isGone(r.Good.Run) || r.Good.Status != sheaf.RunSucceeded)
-	if n.standing == nil {
-		return r.Good.Run != "" && !isGone || b.giveUp("%s", b.halt(n, r.Key))
+	isGone := d.isReadable && (b.isGone(r.Good.Run) || !r.Good.Succeeded())
+	if !n.stands() {
+		return r.HasResult() && !isGone || b.giveUp("%s", b.halt(n, r.Key))
 	}
 	status := b.describe(r)
 	reason := string(status.State)
@@ -184,14 +184,14 @@ func (b *backfill) repairRow(r *row, d demand) bool {
 // hasNewData reports whether a finished step is to run again, because its source has changed. A step with one attempt may have an effect
 // that must not be repeated. No backfill repeats a step twice for this.
 func (b *backfill) hasNewData(r *row) bool {
-	isRepeatable := r.node.spec().Retry.Attempts != 1 && r.Last.Created <= b.req.Since
+	isRepeatable := !r.node.hasOneAttempt() && r.Last.Created <= b.req.Since
 	return isRepeatable && b.env.HasRepairedSource != nil && b.env.HasRepairedSource(r.node.standing, r.Slice)
 }
 
 // keep records a finished step that its user may want to repeat: a first one, or one with a source of its own.
 func (b *backfill) keep(r *row) {
 	n := r.node
-	if len(n.leads) > 0 && len(n.spec().Inputs) == len(n.standing.ResultInputs()) {
+	if n.hasLeads() && len(n.spec().Inputs) == len(n.standing.ResultInputs()) {
 		return
 	}
 	for name := range r.Values {
@@ -217,10 +217,10 @@ func (b *backfill) repairAbove(r *row, needsRun, isSuspect bool) bool {
 	isFinished := true
 	for _, up := range r.node.edges {
 		src := r.node.source(up, r.Slice)
-		d := demand{isReadable: needsRun, isCurrent: b.req.Outdated || needsRun && r.mixed != nil && len(up.edges) > 0,
+		d := demand{isReadable: needsRun, isCurrent: b.req.Outdated || needsRun && r.isMixed() && up.isFollower(),
 			isSuspect: isSuspect && !src.isLookup}
 		switch {
-		case src.Slice != nil:
+		case src.exists():
 			isFinished = b.repair(up, src.Slice, d) && isFinished
 		case !needsRun:
 		case src.isLookup && len(up.calendars()) > 0:
@@ -246,7 +246,7 @@ func (b *backfill) start(r *row, reason string) {
 	if !slices.ContainsFunc(b.out.Starts, isPlanned) {
 		b.out.Starts = append(b.out.Starts, sheaf.BackfillStart{Job: x.Name, Params: r.Values, Reason: reason})
 	}
-	b.out.Forgotten = b.out.Forgotten || !r.hasRun() && r.Date != "" && r.Date <= x.Forgotten
+	b.out.Forgotten = b.out.Forgotten || !r.HasRun() && r.IsDated() && r.Date <= x.Forgotten
 }
 
 // giveUp records the slice's first obstacle. It returns false, because the step is not finished.

@@ -41,7 +41,7 @@ func (p *planner) candidates(last Cursor) ([]*state.Slice, Cursor) {
 			}
 		}
 	}
-	mayMatchSeveral := func(s *state.Slice) bool { return s.Key != "" && !slices.Equal(n.table.Names, []string{s.Names}) }
+	mayMatchSeveral := func(s *state.Slice) bool { return s.HasValues() && !slices.Equal(n.table.Names, []string{s.Names}) }
 	if next.versions != last.versions || slices.ContainsFunc(found, mayMatchSeveral) {
 		return n.allSlices(), next
 	}

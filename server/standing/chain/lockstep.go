@@ -90,11 +90,11 @@ func (g *graph) isMoving(join *node) bool {
 			return true
 		}
 		r := g.row(n, s, g.offerBegun)
-		return r.isReady() && differ(join.forks, r.want, s.Last.Origin) && g.halt(n, s.Key) == "" && g.isDue(r)
+		return r.isReady() && differ(join.forks, r.want, s.Last.Origin) && !g.isHalted(n, s.Key) && g.isDue(r)
 	}
 	if join.moving == nil {
 		join.moving = new(slices.ContainsFunc(join.above, func(n *node) bool {
-			return len(n.edges) > 0 && slices.ContainsFunc(n.allSlices(), func(s *state.Slice) bool { return carries(n, s) })
+			return n.isFollower() && slices.ContainsFunc(n.allSlices(), func(s *state.Slice) bool { return carries(n, s) })
 		}))
 	}
 	return *join.moving

@@ -18,10 +18,16 @@ type source struct {
 	isLookup     bool         // any result will do that is not from a later date
 }
 
+// exists reports whether the job above has the slice. It may not have a result yet.
+func (s source) exists() bool { return s.Slice != nil }
+
+// isMatch reports whether the slice exists, and no other one will do.
+func (s source) isMatch() bool { return s.exists() && !s.isLookup }
+
 // source returns the slice of up that a slice of n reads.
 func (n *node) source(up *node, own *state.Slice) source {
 	same := up.table.Find(own.Key)
-	if same != nil && own.Key != "" && slices.Contains(n.leads, up) {
+	if same != nil && own.HasValues() && slices.Contains(n.leads, up) {
 		return source{Slice: same, shared: own.Values}
 	}
 	s := source{shared: sheaf.Params{}}
@@ -34,8 +40,9 @@ func (n *node) source(up *node, own *state.Slice) source {
 			s.isLookup = true
 		}
 	}
-	// So is a dated job, for a slice that shares only a customer with it.
-	s.isLookup = s.isLookup || len(s.shared) == 0 || own.Date != "" && s.shared.Date() == "" && up.newestDate() != ""
+	sharesNothing := len(s.shared) == 0
+	sharesNoDate := own.IsDated() && s.shared.Date() == "" // but perhaps a customer
+	s.isLookup = s.isLookup || sharesNothing || sharesNoDate && up.isDated()
 	if s.isLookup {
 		s.Slice = up.newestResult(own.Date, s.shared)
 	} else {
@@ -85,7 +92,7 @@ func (n *node) find(values sheaf.Params) *state.Slice {
 // newestResult returns the newest slice with a result and some values up to a date, or else the oldest, or nil. Both may be empty.
 func (n *node) newestResult(date string, values sheaf.Params) *state.Slice {
 	all := n.table.All
-	isUsable := func(s *state.Slice) bool { return s.Good.Run != "" && hasValues(s, values) }
+	isUsable := func(s *state.Slice) bool { return s.HasResult() && hasValues(s, values) }
 	end := sort.Search(len(all), func(i int) bool { return all[i].Date > date && !strings.HasPrefix(all[i].Date, date) })
 	for _, s := range slices.Backward(all[:end]) {
 		if isUsable(s) {
@@ -98,10 +105,13 @@ func (n *node) newestResult(date string, values sheaf.Params) *state.Slice {
 	return nil
 }
 
+// isDated reports whether the job's newest slice has a date.
+func (n *node) isDated() bool { return n.newestDate() != "" }
+
 // newestDate ignores days that were skipped in advance.
 func (n *node) newestDate() string {
 	for _, s := range slices.Backward(n.table.All) {
-		if s.Last.Run != "" || s.Skipped == 0 {
+		if s.HasRun() || !s.IsSkipped() {
 			return s.Date
 		}
 	}

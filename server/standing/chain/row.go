@@ -8,23 +8,37 @@ import (
 
 // row is a slice of a job, with the results that it would read now.
 type row struct {
-	*state.Slice // without a run, unless the job's table has it
-	node         *node
-	want         state.Lineage
-	missing      *node // has no result for it
-	mixed        *node // its results come from different runs of this job
+	// Slice is never nil. It has no run unless the job's table has it.
+	*state.Slice
+	node *node
+	// want is the origin that a run would have if it started now. It is complete and consistent only if the row is ready.
+	want state.Lineage
+	// missing, if set, is a job above that has no usable result for the slice.
+	missing *node
+	// mixed, if set, is a fork of which the edges deliver different runs.
+	mixed *node
 
-	hasNews      bool // a matched slice has a result that it has not read
+	// hasNews means that a matched slice has a fresh result that the last run has not read. Such news make any slice due.
+	hasNews bool
+	// hasNewLookup means the same of a lookup. That makes only the newest slice due.
 	hasNewLookup bool
-	isHeld       bool // a newer result waits until a join has read this one
+	// isHeld means that want has an older result of a fork than its newest, because a join has yet to read the older one.
+	isHeld bool
 }
 
-func (r *row) isReady() bool { return r.missing == nil && r.mixed == nil }
+// isReady reports whether all jobs above have results for the slice, and those agree.
+func (r *row) isReady() bool { return !r.lacksResult() && !r.isMixed() }
 
-func (r *row) hasRun() bool { return r.Last.Run != "" }
+func (r *row) lacksResult() bool { return r.missing != nil }
 
+func (r *row) isMixed() bool { return r.mixed != nil }
+
+// isNewest reports whether changed lookups repeat this slice.
+func (r *row) isNewest() bool { return r.Key == r.node.newest().Key }
+
+// isCurrent reports whether the last run stands for the results that the slice would read now. It may have failed on them.
 func (r *row) isCurrent() bool {
-	return r.hasRun() && r.isReady() && !differ(r.node.above, r.want, r.Last.Origin)
+	return r.HasRun() && r.isReady() && !differ(r.node.above, r.want, r.Last.Origin)
 }
 
 // differ reports whether two lineages have other runs of some jobs.
@@ -77,7 +91,7 @@ func (n *node) newest() *state.Slice {
 		return n.table.Latest
 	}
 	for _, s := range slices.Backward(n.table.All) {
-		if s.Last.Run != "" {
+		if s.HasRun() {
 			return s
 		}
 	}
@@ -92,7 +106,7 @@ func (n *node) newest() *state.Slice {
 
 // startsAnew reports whether each change gives the job's parameters their defaults. Nothing else would ever begin its next day.
 func (n *node) startsAnew() bool {
-	return len(n.leads) == 0 && (!n.hasValues() || n.spec().Periodic == nil)
+	return !n.hasLeads() && (!n.hasValues() || n.spec().Periodic == nil)
 }
 
 // row compares a slice with the jobs above.
@@ -100,7 +114,7 @@ func (g *graph) row(n *node, s *state.Slice, choose offer) *row {
 	r := &row{Slice: n.slice(s), node: n, want: state.Lineage{}}
 	for _, up := range n.edges {
 		src := n.source(up, s)
-		if src.Slice == nil || src.Good.Run == "" {
+		if !src.exists() || !src.HasResult() {
 			r.missing = up
 			continue
 		}
@@ -130,35 +144,40 @@ func (g *graph) row(n *node, s *state.Slice, choose offer) *row {
 func (r *row) isFresh(up *node, result *state.SliceRun) bool {
 	x := r.node.standing
 	since, isKnown := x.Since[up.name]
-	return isKnown && result.Recorded > max(since, r.Skipped) || r.Skipped == 0 && slices.Contains(x.Unread, result.Run)
+	cameLater := isKnown && result.Recorded > max(since, r.Skipped)
+	waitedAtUpgrade := !r.IsSkipped() && slices.Contains(x.Unread, result.Run)
+	return cameLater || waitedAtUpgrade
 }
 
 // hasReadNewer reports whether the slice has read a result that has replaced this one. Derived slices forget a run with its deletion.
 func (r *row) hasReadNewer(up *node, result *state.SliceRun, isFresh bool) bool {
 	read := r.Last.Origin[up.name]
-	if isUnknown := read.Created == 0; isUnknown {
-		return read.Run != "" && read.Run != result.Run && !isFresh && result.Created < r.Last.Created
+	switch {
+	case !read.IsSet() || read.Run == result.Run:
+		return false
+	case read.IsForgotten(): // it is the newer one if this result already existed when the slice ran
+		return !isFresh && result.Created < r.Last.Created
 	}
-	return !up.isStored() && read.Run != result.Run && read.Key == result.Key && read.Created > result.Created
+	return !up.isStored() && read.Key == result.Key && read.Created > result.Created
 }
 
 // isDeletedBranch reports whether a run belongs to a follower that was deleted. Its result would agree with any other.
 func (g *graph) isDeletedBranch(n *node, ref state.RunRef) bool {
-	if n.standing != nil {
+	if n.stands() {
 		return false
 	}
 	r := g.Run(ref.Run)
 	return r != nil && r.Standing != nil && len(r.Reads) > 0
 }
 
-// isSkipped reports whether a user has given up the slice, or one that it waits for.
-func (r *row) isSkipped() bool {
-	if r.Skipped > 0 && !r.hasNews {
+// isAbandoned reports whether a user has given up the slice, or one that it waits for.
+func (r *row) isAbandoned() bool {
+	if r.IsSkipped() && !r.hasNews {
 		return true
 	}
 	return !r.isReady() && slices.ContainsFunc(r.node.above, func(up *node) bool {
 		src := r.node.source(up, r.Slice)
-		return up != r.node && !src.isLookup && src.Slice != nil && src.Skipped > 0
+		return up != r.node && src.isMatch() && src.IsSkipped()
 	})
 }
 
@@ -166,26 +185,29 @@ func (r *row) isSkipped() bool {
 func (r *row) wantsNewer() bool {
 	n := r.node
 	switch {
-	case r.isCurrent() || r.isSkipped():
+	case r.isCurrent() || r.isAbandoned():
 		return false
-	case r.hasNews || r.HasFailed && !r.hasRun():
+	case r.hasNews || r.wasBlockedBeforeRun():
 		return true
-	case r.Key != n.newest().Key:
+	case !r.isNewest():
 		return false
-	case !r.hasRun(): // before an upgrade, its runs may have expired
-		return len(n.leads) == 0 || n.standing.Run == "" || r.hasNewLookup
+	case !r.HasRun(): // before an upgrade, its runs may have expired
+		jobHasNeverRun := n.standing.Run == ""
+		return !n.hasLeads() || jobHasNeverRun || r.hasNewLookup
 	}
 	return r.hasNewLookup || r.Slice == n.table.Latest && r.lagsBehind()
 }
 
+// wasBlockedBeforeRun reports whether the slice was due once, and has not got its first run yet.
+func (r *row) wasBlockedBeforeRun() bool { return r.HasFailed && !r.HasRun() }
+
 // lagsBehind reports whether a job above has a later result than the slice has read, or may get one.
 func (r *row) lagsBehind() bool {
-	if r.missing != nil {
-		read := r.Last.Origin[r.missing.name]
-		isForgottenAbove := read.Run != "" && read.Created == 0
-		return r.Key == "" || r.missing.standing != nil && !isForgottenAbove
+	if r.lacksResult() {
+		mayGetResult := r.missing.stands() && !r.Last.Origin[r.missing.name].IsForgotten()
+		return !r.HasValues() || mayGetResult
 	}
-	return r.mixed != nil || slices.ContainsFunc(r.node.above, func(up *node) bool {
+	return r.isMixed() || slices.ContainsFunc(r.node.above, func(up *node) bool {
 		want, read := r.want[up.name], r.Last.Origin[up.name]
 		return want.Run != read.Run && (want.Key == read.Key || want.Created > read.Created)
 	})
@@ -196,20 +218,21 @@ func (g *graph) isDue(r *row) bool {
 	if r.wantsNewer() {
 		return true
 	}
-	if r.isCurrent() || !r.hasRun() || r.isSkipped() || r.node.obstacle() != "" {
+	if r.isCurrent() || !r.HasRun() || r.isAbandoned() || !r.node.repeatsRuns() {
 		return false
 	}
-	return slices.ContainsFunc(g.waitingJoins(r), func(join *row) bool { return join.missing == nil && join.mixed != nil })
+	return slices.ContainsFunc(g.waitingJoins(r), func(join *row) bool { return !join.lacksResult() && join.isMixed() })
 }
 
 // waitingJoins returns the slices of the joins below that read a slice, and have yet to run.
 func (g *graph) waitingJoins(r *row) (waiting []*row) {
-	if len(r.node.edges) == 0 {
+	if !r.node.isFollower() {
 		return nil
 	}
 	for _, join := range g.joins(r.node) {
 		readers := []*state.Slice{r.Slice}
-		if r.Key != "" && !join.has(r.Key) && !slices.Contains(join.table.Names, r.Names) { // it has further values
+		hasFurtherValues := r.HasValues() && !join.has(r.Key) && !slices.Contains(join.table.Names, r.Names)
+		if hasFurtherValues {
 			readers = slices.DeleteFunc(join.allSlices(), func(s *state.Slice) bool { return !hasValues(s, r.Values) })
 		}
 		for _, s := range readers {

@@ -21,12 +21,17 @@ type Start struct {
 // without a date.
 func (r *row) repetition(hasSameData bool) Start {
 	s, isOwn := Start{Values: r.Values, Params: sheaf.Params{}}, !r.node.isInherited(r.Key)
-	if hasSameData || r.Date != "" {
+	if hasSameData || r.IsDated() {
 		s.ScheduledMs = r.Last.ScheduledMs
 	}
-	hasDefaults := r.hasRun() && !r.Last.Unrepeatable && r.Last.Version == r.node.standing.Version && s.ScheduledMs == r.Last.ScheduledMs
+	hasDefaults := r.HasRun() && !r.Last.Unrepeatable && !r.node.hasChangedSince(&r.Last) && s.ScheduledMs == r.Last.ScheduledMs
 	for name, value := range r.Values {
-		if p := r.node.parameter(name); p != nil && isOwn && (p.From == "" && !hasDefaults || p.From != "" && len(r.node.leads) == 0) {
+		p := r.node.parameter(name)
+		if p == nil || !isOwn {
+			continue
+		}
+		comesFromDefault, comesFromLead := p.From == "" && hasDefaults, p.From != "" && r.node.hasLeads()
+		if !comesFromDefault && !comesFromLead {
 			s.Params[name] = value
 		}
 	}
@@ -40,7 +45,7 @@ func (e Env) Repeat(x *state.Standing, values sheaf.Params) (Start, error) {
 	s := r.repetition(true)
 	switch {
 	case p.job.has(r.Key) || len(values) == 0:
-	case len(p.job.leads) > 0:
+	case p.job.hasLeads():
 		return s, sheaf.NotFound.Errorf("job %q has no slice %.200s", x.Name, values.String()).WithField("slice")
 	default:
 		s = Start{Params: values}
@@ -70,12 +75,12 @@ func (e Env) Newest(x *state.Standing, spec *sheaf.Job, own sheaf.Params, byRequ
 		s := Start{Origin: r.want}
 		if !r.isReady() {
 			p.explain(r, &wait)
-			if !r.hasRun() {
+			if !r.HasRun() {
 				continue
 			}
 			s.Origin = r.Last.Origin
 		}
-		if len(p.job.leads) > 0 {
+		if p.job.hasLeads() {
 			s.Values = maps.Clone(r.Values)
 			maps.Copy(s.Values, own)
 		}
@@ -99,7 +104,7 @@ func (e Env) Newest(x *state.Standing, spec *sheaf.Job, own sheaf.Params, byRequ
 
 // startable returns the slices that have the values of a start, the best last.
 func (n *node) startable(spec *sheaf.Job, own sheaf.Params) []*state.Slice {
-	if len(n.leads) == 0 {
+	if !n.hasLeads() {
 		return []*state.Slice{n.newest()}
 	}
 	contradicts := func(s *state.Slice, values sheaf.Params) bool {
@@ -131,7 +136,7 @@ func (n *node) startable(spec *sheaf.Job, own sheaf.Params) []*state.Slice {
 
 // readsBeforeDeleted replaces deleted results by those before them. A join takes the ones that have agreed last.
 func (p *planner) readsBeforeDeleted(r *row, reads []read) []read {
-	if len(p.job.forks) > 0 {
+	if p.job.isJoin() {
 		return p.reads(p.job, r.Last.Origin)
 	}
 	for i, x := range reads {
@@ -140,7 +145,7 @@ func (p *planner) readsBeforeDeleted(r *row, reads []read) []read {
 			if p.Run(reads[i].Run) != nil {
 				break
 			}
-			if s := p.reader.Derive(run); p.hasResult(run) && (s.Key == x.Key || isLookup && (r.Date == "" || s.Date <= r.Date)) {
+			if s := p.reader.Derive(run); p.hasResult(run) && (s.Key == x.Key || isLookup && (!r.IsDated() || s.Date <= r.Date)) {
 				reads[i].RunRef = s.Last.RunRef
 			}
 		}
@@ -152,6 +157,6 @@ func (p *planner) readsBeforeDeleted(r *row, reads []read) []read {
 func (e Env) IsSuperseded(x *state.Standing, values sheaf.Params, address string) bool {
 	date, digest := values.Date(), state.ShortDigest(address)
 	return date != "" && slices.ContainsFunc(e.newPlanner(x).job.table.All, func(s *state.Slice) bool {
-		return s.Date > date && (s.Good.Address == digest || s.Last.Status == "" && s.Last.Address == digest)
+		return s.Date > date && (s.Good.Address == digest || !s.Last.HasEnded() && s.Last.Address == digest)
 	})
 }

@@ -13,7 +13,7 @@ func (e Env) Status(x *state.Standing) (list []sheaf.Slice, unread []sheaf.RunID
 	p, isListed := e.newPlanner(x), map[sheaf.RunID]bool{}
 	for _, s := range p.job.ownSlices(append(p.job.allSlices(), p.job.unfinishedAbove()...)) {
 		r := p.row(p.job, s, p.offerInStep)
-		if s.Key != "" {
+		if s.HasValues() {
 			list = append(list, p.describe(r))
 		}
 		if !r.wantsNewer() {
@@ -21,7 +21,7 @@ func (e Env) Status(x *state.Standing) (list []sheaf.Slice, unread []sheaf.RunID
 		}
 		for _, up := range p.job.edges {
 			src := p.job.source(up, s)
-			isRead := src.Slice == nil || src.Good.Run == r.Last.Origin[up.name].Run || src.isLookup && r.hasNews
+			isRead := !src.exists() || src.Good.Run == r.Last.Origin[up.name].Run || src.isLookup && r.hasNews
 			if !isRead && r.isFresh(up, &src.Good) && !isListed[src.Good.Run] {
 				isListed[src.Good.Run], unread = true, append(unread, src.Good.Run)
 			}
@@ -47,25 +47,26 @@ func (g *graph) describe(r *row) sheaf.Slice {
 	p := &planner{graph: g, job: n}
 	var step *Step
 	var wait Wait
-	if n.spec().Trigger != nil && (len(n.leads) > 0 && n.has(r.Key) || r.hasRun() || r.Key == "") {
+	isKnownToPolls := n.hasLeads() && n.has(r.Key) || r.HasRun() || !r.HasValues()
+	if n.spec().Trigger != nil && isKnownToPolls {
 		step, wait = p.examine(r)
 	}
 	switch {
 	case g.isLive(r.Last.Run):
 		out.State = sheaf.SliceRunning
-	case r.isSkipped():
+	case r.isAbandoned():
 		out.State = sheaf.SliceSkipped
-	case wait.IsBlocked || step != nil && r.Blocked != "":
+	case wait.IsBlocked || step != nil && r.IsBlocked():
 		out.State, out.Reason = sheaf.SliceBlocked, cmp.Or(wait.Reason, r.Blocked)
 	case step != nil && n.standing.Paused:
 		out.State, out.Reason = sheaf.SliceWaiting, "the job is paused"
 	case step != nil || wait.Reason != "":
 		out.State, out.Reason = sheaf.SliceWaiting, cmp.Or(wait.Reason, g.env.Problem(n.name, r.Key))
-	case r.Last.Status == sheaf.RunFailed:
+	case r.Last.Failed():
 		out.State = sheaf.SliceFailed
 	case r.Last.Status == sheaf.RunCancelled:
 		out.State = sheaf.SliceCancelled
-	case r.hasRun():
+	case r.HasRun():
 		out.State, out.Outdated = sheaf.SliceDone, r.isOutdated()
 	case n.awaitsLead(r.Key):
 		r.hasNews = true // so that the reason names the cause, which the job above reports itself
@@ -81,7 +82,7 @@ func (g *graph) describe(r *row) sheaf.Slice {
 func (n *node) awaitsLead(key string) bool {
 	return slices.ContainsFunc(n.above, func(up *node) bool {
 		s := up.table.Find(key)
-		return up != n && s != nil && s.Good.Run == "" && up.hasValues() && n.inherits(up)
+		return up != n && s != nil && !s.HasResult() && up.hasValues() && n.inherits(up)
 	})
 }
 
@@ -89,7 +90,7 @@ func (n *node) awaitsLead(key string) bool {
 func (n *node) unfinishedAbove() (list []*state.Slice) {
 	for _, up := range n.above {
 		for _, s := range up.table.All {
-			if s.Good.Run == "" && s.Key != "" && n.inherits(up) {
+			if !s.HasResult() && s.HasValues() && n.inherits(up) {
 				list = append(list, s)
 			}
 		}
@@ -103,6 +104,6 @@ func (r *row) isOutdated() bool {
 		want, read := r.want[up.name], r.Last.Origin[up.name]
 		return want.Run != read.Run && want.Created > cmp.Or(read.Created, r.Last.Created)
 	}
-	return r.Last.Version != r.node.standing.Version || r.missing == nil && !r.isCurrent() ||
+	return r.node.hasChangedSince(&r.Last) || !r.lacksResult() && !r.isCurrent() ||
 		slices.ContainsFunc(r.node.edges, hasLaterResult)
 }

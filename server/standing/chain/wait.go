@@ -41,16 +41,16 @@ func forValues(values sheaf.Params) string {
 func (p *planner) explain(r *row, w *Wait) {
 	jobs := cmp.Or(r.missing, r.node).above
 	p.watch(jobs...)
-	if r.missing != nil {
+	if r.lacksResult() {
 		w.waitFor("job %q has no complete result%s yet", r.missing.name, forValues(r.node.source(r.missing, r.Slice).shared))
 	} else {
 		w.waitFor("its inputs are not yet from the same run of job %q", r.mixed.name)
 	}
-	if isUnbegun := !r.hasNews && !r.hasRun(); isUnbegun {
+	if isUnbegun := !r.hasNews && !r.HasRun(); isUnbegun {
 		return
 	}
 	for _, up := range jobs {
-		if isBranch := len(up.edges) > 0; up != r.node && (isBranch || r.missing != nil) {
+		if isBranch := up.isFollower(); up != r.node && (isBranch || r.lacksResult()) {
 			p.explainJob(r, up, w)
 		}
 	}
@@ -60,29 +60,31 @@ func (p *planner) explain(r *row, w *Wait) {
 func (p *planner) explainJob(r *row, up *node, w *Wait) {
 	src := r.node.source(up, r.Slice)
 	s := cmp.Or(src.Slice, state.NewSlice(src.shared))
-	if src.isLookup && src.Slice == nil {
+	if src.isLookup && !src.exists() {
 		s = up.newest()
 	}
 	values := forValues(s.Values)
+	staysFailed := s.HasFailed && !s.IsBlocked() && (!s.HasValues() || s.Last.Failed()) // without values also during a new attempt
 	switch {
-	case s.HasFailed && s.Blocked == "" && (s.Key == "" || s.Last.Status == sheaf.RunFailed): // a new attempt may fail too
+	case staysFailed:
 		w.block("job %q has failed%s", up.name, values)
-	case p.isLive(s.Last.Run):
+	case p.isLive(s.Last.Run): // it makes progress
 	case s.Last.Status == sheaf.RunCancelled:
 		w.block("the run of job %q%s was cancelled", up.name, values)
-	case up.standing == nil:
+	case !up.stands():
 		w.block("%s", p.halt(up, s.Key))
-	case s.Good.Run != "" && p.row(up, s, p.offerInStep).isCurrent() && up != r.missing:
-	case p.halt(up, s.Key) != "":
+	case s.HasResult() && p.row(up, s, p.offerInStep).isCurrent() && up != r.missing: // it has done its part
+	case p.isHalted(up, s.Key):
 		w.block("%s", p.halt(up, s.Key))
-	case s.Key == "":
-	case len(up.leads) == 0 && s.Last.Run == "":
+	case !s.HasValues():
+	case !up.hasLeads() && !s.HasRun():
 		if isPassed := func(n *node) bool { return n.newestDate() > r.Date }; isPassed(up) || slices.ContainsFunc(r.node.leads, isPassed) {
 			w.block("job %q was not started%s", up.name, values)
 		}
 	case up.has(s.Key):
 		above := p.row(up, s, p.offerInStep)
-		if above.isReady() && !above.isCurrent() && !p.isDue(above) && (r.missing == nil || !above.hasRun()) {
+		staysBehind := above.isReady() && !above.isCurrent() && !p.isDue(above)
+		if staysBehind && (!r.lacksResult() || !above.HasRun()) {
 			w.block("job %q needs a backfill%s", up.name, values)
 		}
 	}
@@ -92,22 +94,30 @@ func (p *planner) explainJob(r *row, up *node, w *Wait) {
 func (g *graph) halt(n *node, key string) string {
 	s := n.table.Find(key)
 	switch {
-	case n.standing == nil:
+	case !n.stands():
 		return fmt.Sprintf("job %q is deleted, or is no standing job", n.name)
 	case n.standing.Paused:
 		return fmt.Sprintf("job %q is paused", n.name)
-	case key == "" && n.standing.Unreadable, s != nil && s.Blocked != "", g.env.Problem(n.name, key) != "":
+	case key == "" && n.standing.Unreadable, s != nil && s.IsBlocked(), g.env.Problem(n.name, key) != "":
 		return fmt.Sprintf("job %q cannot start", n.name)
 	}
 	return ""
 }
+
+// hasOneAttempt reports whether the job's tasks may have an effect that must not be repeated.
+func (n *node) hasOneAttempt() bool { return n.spec().Retry.Attempts == 1 }
+
+func (n *node) repeatsRuns() bool { return n.obstacle() == "" }
+
+// isHalted reports whether [graph.halt] has a reason.
+func (g *graph) isHalted(n *node, key string) bool { return g.halt(n, key) != "" }
 
 // obstacle returns why a job repeats no run by itself, or "".
 func (n *node) obstacle() string {
 	switch job := n.spec(); {
 	case job.Trigger == nil:
 		return "the job has no trigger"
-	case job.Retry.Attempts == 1:
+	case n.hasOneAttempt():
 		return "the job has attempts = 1"
 	case job.Type == sheaf.JobOps || job.Multiregion != nil:
 		return "runs on all nodes or in several regions are not repeated"
@@ -119,7 +129,7 @@ func (n *node) obstacle() string {
 func (p *planner) resolve(reads []read, w *Wait) (runs []*state.Run, ok bool) {
 	for _, x := range reads {
 		switch r := p.Run(x.Run); {
-		case x.Run == "":
+		case !x.IsSet():
 			p.explain(&row{Slice: new(state.Slice), node: p.job, missing: x.node, hasNews: true}, w)
 		case !p.hasResult(r) || p.isUnreachable(r):
 			p.need(x, w)
@@ -138,6 +148,7 @@ func (p *planner) need(x read, w *Wait) {
 	p.watch(up)
 	p.plan.WatchesCluster = true
 	s, obstacle := cmp.Or(up.table.Find(x.Key), new(state.Slice)), up.obstacle()
+	isRepeatable := !s.Last.Unrepeatable && s.Last.Run == x.Run && s.Last.Succeeded() && !s.IsSkipped()
 	switch {
 	case p.isLive(s.Last.Run) || p.isLive(x.Run):
 		w.waitFor("job %q is making its result%s again", up.name, forValues(s.Values))
@@ -147,7 +158,7 @@ func (p *planner) need(x read, w *Wait) {
 		w.waitFor("a node with the result of run %s is down", x.Run)
 		return
 	case obstacle != "":
-	case s.Last.Unrepeatable || s.Last.Run != x.Run || s.Last.Status != sheaf.RunSucceeded || s.Skipped > 0 || p.Level() < level.Chains:
+	case !isRepeatable || p.Level() < level.Chains:
 		obstacle = "a run is repeated only once, and not if its start has set parameters"
 	case slices.Contains(up.above, p.job):
 		obstacle = "it is itself needed to make it again"
