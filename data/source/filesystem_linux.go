@@ -1,20 +1,10 @@
 package source
 
 import (
-	"io/fs"
 	"os"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
-
-func newInodeState(info fs.FileInfo) inodeState {
-	st, ok := info.Sys().(*syscall.Stat_t)
-	if !ok {
-		return inodeState{}
-	}
-	return inodeState{st.Dev, st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
-}
 
 // birthTime returns when a file was created, in ns since 1970, or 0 if its file system does not record that. It distinguishes a new file
 // from a deleted one with the same inode number.

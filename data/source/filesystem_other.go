@@ -2,14 +2,9 @@
 
 package source
 
-import (
-	"io/fs"
-	"os"
-)
+import "os"
 
 // Only clients stamp files, and they need Linux.
-
-func newInodeState(fs.FileInfo) inodeState { return inodeState{} }
 
 func birthTime(*os.File) int64 { return 0 }
 

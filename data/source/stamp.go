@@ -8,12 +8,14 @@ import (
 	"errors"
 	"hash/maphash"
 	"io"
+	"io/fs"
 	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -45,6 +47,14 @@ func Stamp(s string) uint64 {
 type inodeState struct {
 	device, inode      uint64
 	size, mtime, ctime int64
+}
+
+func newInodeState(info fs.FileInfo) inodeState {
+	s := inode.Of(info)
+	if s == (inode.State{}) {
+		return inodeState{}
+	}
+	return inodeState{s.Device, s.Number, info.Size(), info.ModTime().UnixNano(), s.Changed}
 }
 
 var stateSeed = maphash.MakeSeed()

@@ -102,7 +102,7 @@ var mayImport = map[string][]string{
 }
 
 var everywhere = []string{"internal/wait", "internal/stall", "internal/subpath", "internal/toolpath", "internal/needs",
-	"internal/filelock", "internal/netfs", "internal/ellipsis", "internal/seeded", "internal/inconclusive"}
+	"internal/filelock", "internal/netfs", "internal/ellipsis", "internal/seeded", "internal/inconclusive", "internal/inode"}
 
 type listed struct {
 	ImportPath string

@@ -1,7 +1,6 @@
 package deps
 
 import (
-	"io/fs"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -9,11 +8,6 @@ import (
 
 // noPoll saves the system calls with which Go detects that it cannot poll a file.
 const noPoll = syscall.O_NONBLOCK
-
-func inodeState(info fs.FileInfo) (number uint64, changed int64) {
-	st, _ := info.Sys().(*syscall.Stat_t)
-	return st.Ino, st.Ctim.Nano()
-}
 
 // mayAccess reports whether this thread may read or enter a path.
 func mayAccess(path string, access uint32) bool {

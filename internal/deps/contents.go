@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
 )
 
@@ -81,7 +82,7 @@ func InodeState(info fs.FileInfo) (number uint64, changed int64) {
 	if r, ok := info.(*recordedInfo); ok {
 		return r.attributes.inode, r.attributes.changed
 	}
-	return inodeState(info)
+	return inode.Version(info)
 }
 
 // IsCopy reports whether a result of Observe has only the content of the recorded file.

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -78,13 +79,13 @@ func withProbe(dir string, use func(probe *os.File, created int64)) bool {
 	if err != nil {
 		return false
 	}
-	created, after := changeTime(info), time.Now().UnixNano()
+	created, after := inode.ChangeTime(info), time.Now().UnixNano()
 	for i := 0; i < maxResamples && after-before > int64(FineTick); i++ { // a slow reply leaves the lead uncertain
 		start := time.Now().UnixNano()
 		err := Touch(f.Name())
 		end := time.Now().UnixNano()
-		if touched, _ := f.Stat(); err == nil && touched != nil && changeTime(touched) > created && end-start < after-before {
-			before, created, after = start, changeTime(touched), end
+		if touched, _ := f.Stat(); err == nil && touched != nil && inode.ChangeTime(touched) > created && end-start < after-before {
+			before, created, after = start, inode.ChangeTime(touched), end
 		}
 	}
 	c := clock{probeDir: dir}
@@ -174,7 +175,7 @@ func hasSkew() bool {
 // awaitTick returns when a file gets a later change time than t.
 func awaitTick(probe *os.File, t int64) {
 	for start, mode := time.Now(), fs.FileMode(0o400); time.Since(start) < FineTick; mode ^= 0o200 {
-		if info, err := probe.Stat(); err != nil || changeTime(info) > t {
+		if info, err := probe.Stat(); err != nil || inode.ChangeTime(info) > t {
 			return
 		}
 		if mode != 0o400 {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/inode"
 )
 
 // freshDirs has the directories whose attributes were just fetched, with those above them.
@@ -26,7 +28,7 @@ func Lstat(path string) (fs.FileInfo, error) {
 	}
 	refreshChain(dir)
 	if err == nil && refresh(path, false) {
-		if info, err := os.Lstat(path); err == nil && changeTime(info) == changeTime(cached) { // so it has not lost its name either
+		if info, err := os.Lstat(path); err == nil && inode.ChangeTime(info) == inode.ChangeTime(cached) { // so it has not lost its name either
 			return info, nil
 		}
 	}

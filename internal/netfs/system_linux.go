@@ -39,8 +39,6 @@ func IsAnyMounted() bool {
 
 func device(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Dev }
 
-func changeTime(info fs.FileInfo) int64 { return info.Sys().(*syscall.Stat_t).Ctim.Nano() }
-
 // refresh fetches the attributes of a path, and reports whether it exists.
 func refresh(path string, follow bool) bool {
 	flags := unix.AT_STATX_FORCE_SYNC

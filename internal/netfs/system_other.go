@@ -13,8 +13,6 @@ func hasNetworkType(string) bool { return false }
 
 func device(fs.FileInfo) uint64 { return 0 }
 
-func changeTime(info fs.FileInfo) int64 { return info.ModTime().UnixNano() }
-
 func refresh(string, bool) bool { return true }
 
 func openLocalProbe() (*os.File, error) { return nil, errors.ErrUnsupported }

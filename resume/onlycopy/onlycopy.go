@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/resume/ledger"
@@ -56,7 +57,7 @@ func (m *Marks) find(dir string) []*ledger.Ledger {
 		return list
 	}
 	if birth, _ := userfile.Birth(dir); err == nil && birth != 0 {
-		if name := fmt.Sprintf("inode-%d-%d", userfile.Inode(info), birth); m.private[name] || dir == m.out {
+		if name := fmt.Sprintf("inode-%d-%d", inode.Of(info).Number, birth); m.private[name] || dir == m.out {
 			list = append(list, ledger.NewShared(filepath.Join(m.dir, name)))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
@@ -101,7 +102,7 @@ func identify(dir string) (*entry, error) {
 		return nil, err
 	}
 	birth, _ := userfile.Birth(dir)
-	return &entry{Dir: quotedPath(dir), Origin: quotedPath(dir), Inode: userfile.Inode(info), Birth: birth}, nil
+	return &entry{Dir: quotedPath(dir), Origin: quotedPath(dir), Inode: inode.Of(info).Number, Birth: birth}, nil
 }
 
 // isCurrent reports whether an entry needs no update for the working directory.

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/inode"
 )
 
 // TestEditThatKeepsSizeAndTime: such an edit was overwritten by the file of a task.
@@ -18,7 +20,7 @@ func TestEditThatKeepsSizeAndTime(t *testing.T) {
 		must(t, errors.Join(os.WriteFile("edited", []byte("new"), 0o644), os.Chtimes("edited", time.Time{}, time.Unix(0, sent.modified))))
 		info, err := os.Stat("edited")
 		must(t, err)
-		ticked = changeTime(info).After(tree.started)
+		ticked = inode.ChangeTime(info) > tree.started.UnixNano()
 	}
 	must(t, errors.Join(os.Link("linked", "backup"), os.Chmod("private", 0o400)))
 	for name, want := range map[string]bool{"edited": true, "linked": false, "private": false} {

@@ -11,7 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/internal/durable"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/internal/inode"
 )
 
 const (
@@ -47,14 +47,14 @@ func (h *History) HasWritten(author Author, p string, info fs.FileInfo) bool {
 // all working directories share. Errors are ignored, as in Add.
 func FollowRename(dir, index string) {
 	info, err := os.Stat(".")
-	if err != nil || userfile.Inode(info) == 0 {
+	if err != nil || inode.Of(info).Number == 0 {
 		return
 	}
 	cwd, _ := os.Getwd()
-	note := filepath.Join(index, fmt.Sprint(userfile.Inode(info)))
+	note := filepath.Join(index, fmt.Sprint(inode.Of(info).Number))
 	data, _ := os.ReadFile(note)
 	if oldDir, oldCwd, ok := strings.Cut(string(data), "\x00"); ok && oldDir != dir {
-		if old, err := os.Stat(oldCwd); err != nil || userfile.Inode(old) != userfile.Inode(info) { // else it is on another file system
+		if old, err := os.Stat(oldCwd); err != nil || inode.Of(old).Number != inode.Of(info).Number { // else it is on another file system
 			_ = os.Link(filepath.Join(oldDir, historyFile), filepath.Join(dir, historyFile))
 		}
 	}
@@ -91,7 +91,9 @@ func record(p string, info fs.FileInfo) uint64 {
 }
 
 // identity is the record of a file under any name.
-func identity(info fs.FileInfo) uint64 { return record(fmt.Sprint("\x00", userfile.Inode(info)), info) }
+func identity(info fs.FileInfo) uint64 {
+	return record(fmt.Sprint("\x00", inode.Of(info).Number), info)
+}
 
 // wasRenamed reports whether a run has returned a file under another path. If so, it counts as returned at this one from now on.
 func (h *History) wasRenamed(p string, info fs.FileInfo) (found bool) {

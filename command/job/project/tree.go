@@ -12,12 +12,14 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
 )
 
@@ -194,5 +196,14 @@ func (t *Tree) ChangedSinceStart(name string) bool {
 	if e, sent := t.entries[p]; sent && e.Mode.IsRegular() {
 		return t.Changed(p)
 	}
-	return netfs.FromFile(info, changeTime(info).UnixNano()) > netfs.FromLocal(t.started)
+	return netfs.FromFile(info, inode.ChangeTime(info)) > netfs.FromLocal(t.started)
+}
+
+// ownChangeTime returns when a file was last written or renamed. It returns 0 unless this is Linux, and for a file with several names:
+// adding or replacing another one changes that time too.
+func ownChangeTime(info fs.FileInfo) int64 {
+	if s := inode.Of(info); runtime.GOOS == "linux" && s.Links <= 1 {
+		return s.Changed
+	}
+	return 0
 }

@@ -8,8 +8,10 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"syscall"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
@@ -93,4 +95,15 @@ func (s section) read(ctx context.Context, unchanged func(fileStat) bool, consum
 		return &changedError{name}
 	}
 	return nil
+}
+
+// openFlags do not wait if a FIFO has replaced the file.
+const openFlags = os.O_RDONLY | syscall.O_NONBLOCK
+
+func statOf(info fs.FileInfo) fileStat {
+	s, modified := inode.Of(info), info.ModTime().UnixNano()
+	if s == (inode.State{}) {
+		s.Changed = modified
+	}
+	return fileStat{info.Size(), modified, s.Changed, int64(s.Number)}
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/command/job/project"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -190,4 +192,13 @@ func cause(err error) error {
 		return e.Err
 	}
 	return err
+}
+
+// mark returns the [Stat.Mark] of a file.
+func mark(info fs.FileInfo) uint64 {
+	s := inode.Of(info)
+	if s == (inode.State{}) {
+		return 0
+	}
+	return deps.Mix(s.Number, uint64(s.Changed))
 }

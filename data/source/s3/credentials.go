@@ -2,11 +2,14 @@ package s3
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/sheaf-run/agent/internal/inode"
 )
 
 // renewInterval is the delay between attempts to renew credentials that are still valid.
@@ -73,4 +76,13 @@ func filesState(files []string) string {
 		all.WriteString(fileState(f) + "\n")
 	}
 	return all.String()
+}
+
+// fileState returns a string that changes when a file is written or replaced.
+func fileState(path string) string {
+	info, err := os.Stat(path)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(info.Size(), info.ModTime().UnixNano(), inode.Of(info))
 }

@@ -3,6 +3,7 @@ package outdir
 import (
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/resume/runpath"
@@ -124,7 +125,7 @@ func (r *rescuer) mayHaveLostContent(partition int) bool {
 			return false
 		}
 		born, _ := userfile.Birth(f.path)
-		return trace.HasEdits || info.IsDir() || info.Size() < f.id.size || userfile.Inode(info) != f.id.inode || born > r.birth()
+		return trace.HasEdits || info.IsDir() || info.Size() < f.id.size || inode.Of(info).Number != f.id.inode || born > r.birth()
 	}
 	return err != nil || slices.ContainsFunc(files.Items, isRewritten) || slices.ContainsFunc(files.Others, hasLost)
 }

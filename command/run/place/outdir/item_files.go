@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/internal/inode"
 )
 
 // A trace shows which originals a task has consumed. But a task that is killed or retried has none, and neither has that of a plain run.
@@ -34,7 +34,7 @@ type identity struct {
 }
 
 func identify(info fs.FileInfo) identity {
-	return identity{userfile.Inode(info), info.Size(), info.ModTime().UnixNano()}
+	return identity{inode.Of(info).Number, info.Size(), info.ModTime().UnixNano()}
 }
 
 // ItemFiles are the paths that the task of a partition may consume.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/userfiles/move"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/internal/workdir"
@@ -65,7 +66,7 @@ func (r *rescuer) rescue(root string, partition int) error {
 			hasFiles = true // nobody knows
 			return nil      //nolint:nilerr // the other entries still count
 		}
-		if info, err := e.Info(); err == nil && userfile.Inode(info) != 0 {
+		if info, err := e.Info(); err == nil && inode.Of(info).Number != 0 {
 			if item, ok := items[identify(info)]; ok && moveBack(path, item) {
 				delete(items, identify(info))
 				r.restored = append(r.restored, item)

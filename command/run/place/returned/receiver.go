@@ -13,9 +13,9 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/job/project"
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/userfiles/move"
 	"github.com/sheaf-run/agent/internal/userfiles/openfiles"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -117,7 +117,7 @@ func (r *Receiver) moveFile(task Task, f File) error {
 
 func hasOtherNames(name string) bool {
 	info, err := os.Lstat(name)
-	return err == nil && userfile.Links(info) > 1
+	return err == nil && inode.Of(info).Links > 1
 }
 
 // replace is Place for a path that may exist. As in a task, a file keeps its permissions, and is written through a link unless the task

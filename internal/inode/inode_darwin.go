@@ -1,0 +1,15 @@
+package inode
+
+import (
+	"io/fs"
+	"syscall"
+)
+
+// Of returns the state of a file.
+func Of(info fs.FileInfo) State {
+	st, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		return State{}
+	}
+	return State{Device: uint64(st.Dev), Number: st.Ino, Links: int(st.Nlink), Changed: st.Ctimespec.Nano()}
+}
