@@ -21,7 +21,7 @@ const recordedJob = `variable "control" {}
 job "upper" {
   input "in" { source = "in" }
   split { glob = "*.txt" }
-  parallelism = 1
+  parallelism { constant = 1 }
   retry { delay = "10ms" }
   MORE
   shell = <<-EOT
@@ -118,10 +118,11 @@ func recordCommand(t *testing.T, command, spec, mode string, env []string) strin
 	t.Logf("%s, stderr:\n%s", mode, r.Stderr)
 	calls := harness.ReadFile(t, control, "calls")
 	text := fmt.Sprintf("%scalls: a %d, b %d, c %d\n", r.Stdout, strings.Count(calls, "a"), strings.Count(calls, "b"), strings.Count(calls, "c"))
-	return runID.ReplaceAllString(text+describeTree(t, dir, "out"), "$1-ID")
+	return version.ReplaceAllString(text, "version N") + describeTree(t, dir, "out")
 }
 
-var runID = regexp.MustCompile(`\b(upper|join)-[0-9a-f]{10}\b`)
+// version is an index of the log, which also has the entries of the nodes.
+var version = regexp.MustCompile(`version \d+`)
 
 // describeTree lists the files below a directory, with the content of those that tasks have written.
 func describeTree(t *testing.T, root, dir string) string {
