@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/runner"
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/target/kubernetes"
@@ -27,7 +28,17 @@ var targets = []func(*pflag.FlagSet) target.Kind{
 
 // targetEnv returns what targets need of a command.
 func (e *env) targetEnv(c *cobra.Command) target.Env {
-	return target.Env{UI: e.ui, Command: c, Builder: newBuilder(e), Conn: e.conn, WithAgent: e.withAgent, Linger: e.linger}
+	return target.Env{UI: e.ui, Command: c, Builder: newBuilder(e), Conn: e.conn, WithAgent: e.withAgent, Linger: e.linger,
+		HiddenDir: hiddenDir}
+}
+
+// hiddenDir is that of [target.Env].
+func hiddenDir(name string) (path string, remove func(), err error) {
+	dir := outdir.New(".")
+	if err := dir.Open(); err != nil {
+		return "", nil, err
+	}
+	return dir.Hidden(name), func() { _ = dir.Close() }, nil // otherwise the next run removes it
 }
 
 // linger is that of [target.Env].

@@ -49,6 +49,8 @@ type Env struct {
 	WithAgent func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error
 	// Linger lets the command take as long as it needs after Ctrl-C, to stop a remote run and fetch what has finished.
 	Linger func(context.Context) (done func())
+	// HiddenDir creates a directory in the working directory, and returns a path in it. After a kill, the next run removes it.
+	HiddenDir func(name string) (path string, remove func(), err error)
 	// OnSubmit, if set, gets each run that a connection has created.
 	OnSubmit func(*api.Client, sheaf.RunID)
 }

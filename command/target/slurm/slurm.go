@@ -25,7 +25,7 @@ func Kind(set *pflag.FlagSet) target.Kind {
 			if f.allocation != nil {
 				ignored.InSlurmJob.Warn(env.UI, env.Command)
 			}
-			s := &supplier{ui: env.UI, status: env.Status, settings: settings, flags: f}
+			s := &supplier{ui: env.UI, status: env.Status, settings: settings, flags: f, hiddenDir: env.HiddenDir}
 			return &target.Temporary{Env: env, Supply: s.supply, ReportsWaiting: true, Size: s.size,
 				ShareDirs: func(dirs []string) { s.sharedDirs.Store(&dirs) }}, nil
 		},

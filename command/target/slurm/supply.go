@@ -17,7 +17,6 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/localagent"
-	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -61,6 +60,7 @@ type supplier struct {
 	status     *localrun.Writer // may be nil
 	settings   target.Settings
 	flags      *flags
+	hiddenDir  func(name string) (path string, remove func(), err error)
 	sharedDirs atomic.Pointer[[]string] // that the nodes must see, besides the working directory
 
 	sbatch *launch.Slurm
@@ -194,9 +194,8 @@ func (s *supplier) openDir() (remove func(), err error) {
 	if dirs := s.sharedDirs.Load(); dirs != nil {
 		s.sbatch.Shared = append(s.sbatch.Shared, *dirs...)
 	}
-	if dir := outdir.New("."); dir.Open() == nil {
-		s.sbatch.Dir = dir.Hidden(name)
-		return func() { _ = dir.Close() }, nil // otherwise the next run removes it
+	if s.sbatch.Dir, remove, err = s.hiddenDir(name); err == nil {
+		return remove, nil
 	}
 	state, err := statedir.OpenTemporary()
 	if err != nil {
