@@ -38,14 +38,15 @@ var flagSamples = map[string]string{
 	"o":    "result", "id": "mine", "timeout": "1ns", "partitions": "1", "n": "1", "partition": "1", "provenance": "stdout",
 	"attempt": "2", "tail": "1", "filter": `name == "other"`, "per-page": "1", "page-token": "zzz", "priority": "9", "parallelism": "2",
 	"only": "other", "separator": ";", "quotes": "none", "state": "failed", "sort": "duration", "with": "more",
+	"on": "moon", "kubectl": "-nteam", "pod": "missing.yaml", "relay-image": "other",
+	"nodes": "2", "walltime": "1h", "sbatch": "-pshort", "advertise": "login",
 }
 
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.
 var runSamples = map[string]string{
 	"image": "docker-archive:missing.tar", "done": "more", "done-by": "a",
-	"kubectl": "-nteam", "pod": "missing.yaml", "relay-image": "other",
-	"project": "more", "nodes": "2", "walltime": "1h", "sbatch": "-pshort", "advertise": "login", "ignore": "more",
-	"n": "2", "on": "moon", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
+	"project": "more", "ignore": "more",
+	"n": "2", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
 }
 
 // unobservableFlags flags have no effect that a test without a terminal can see.

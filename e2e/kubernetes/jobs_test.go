@@ -77,6 +77,12 @@ func TestPipeline(t *testing.T) {
 	u.run("run -j 1 jobs.hcl -o result; grep -x 3 $(find result -name lines)")
 }
 
+func TestJobRun(t *testing.T) {
+	u := newTeam(t)
+	u.run(`select_namespace; on="-on kubernetes -image busybox:1.37 -pod ../small.yaml"; trap 'cat ~/stderr' EXIT
+		`+harness.JobRunScenario, harness.JobRunScenarioOutput)
+}
+
 func TestWorker(t *testing.T) {
 	u := newTeam(t)
 	harness.WriteFile(t, u.dir+"/project/worker.sh", `exec 3< $SHEAF_WORKER_IN 4> $SHEAF_WORKER_OUT
@@ -128,7 +134,7 @@ func TestQuickstart(t *testing.T) {
 	blocks := commands(t, "quickstart.md")
 	block := blocks[slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, "-on kubernetes") })]
 	u.run("mkdir texts; echo one two > texts/a.txt; echo one > texts/b.txt; exits 5 run words.hcl\n"+
-		strings.Replace(block, "agent run -on kubernetes", "run", 1), "add -image IMAGE", "a.txt 2\nb.txt 1\n")
+		strings.Replace(block, "-on kubernetes", `"${user[@]}"`, 1), "add -image IMAGE", "a.txt 2\nb.txt 1\n")
 }
 
 // TestOwnImage: a task has the entrypoint and the named user of its image. With a writable root, it has a pod of its own.

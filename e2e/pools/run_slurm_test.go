@@ -49,6 +49,7 @@ var slurmScenarios = []struct {
 	{name: "buckets", want: s3test.ScenarioOutput + "clean\n",
 		script: "S3_ADDRESS=127.0.0.1:9000 on='-on slurm'; configure() { :; }\n" + s3test.Scenario + "clean"},
 	{name: "done", want: harness.DoneScenarioOutput + "clean\n", script: "S=$HOME on='-on slurm'; " + harness.DoneScenario + "clean"},
+	{name: "job run", want: harness.JobRunScenarioOutput + "clean\n", script: "on='-on slurm'; " + harness.JobRunScenario + "clean"},
 	// Only the login shell finds the cluster.
 	{name: "via a login node", want: "1 2 3 4\n1 2 3 4\n4\n5\n1 2 3 4 5\n", script: `unset SLURM_CONF
 		task='echo {seed} >> $HOME/ran; echo {seed} | tee {out}; until [ {seed} != 4 -o -e $HOME/go ]; do sleep 0.1; done'

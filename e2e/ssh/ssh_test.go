@@ -63,6 +63,7 @@ var scenarios = []scenario{
 		ssh h1 'ls -i .cache/sheaf/agents; mkdir bin; cp /bin/echo bin/mine' > ../before
 		agent run -on ssh:h1 -- "mine from the PATH of the login; ls $PWD" 2> /dev/null
 		ssh h1 'ls -i .cache/sheaf/agents' | cmp - ../before`, "0\n3\nfrom the PATH of the login\n"},
+	{"job run", []string{""}, "on='-on ssh:h1'; " + harness.JobRunScenario, harness.JobRunScenarioOutput},
 	{"errors", []string{"", noSpace},
 		`try() { agent run -on "$1" "${@:3}" -- touch ran 2> ../err; echo $? $(grep -c "$2" ../err); cat ../err >&2; }
 		try ssh:h1,nosuch.invalid 'nosuch.invalid: .*resolve'; try ssh:other@h1 'Permission denied'; try ssh:h1:23 refused

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/level"
 )
 
 // pipelineFile has no scripts and names no file of the node: an upgrade may repeat a job if the release compared such files.
@@ -105,4 +107,18 @@ func (p *project) checkPipelineOutputs(dir string, want map[string]string) {
 	if !maps.Equal(got, want) {
 		p.t.Fatalf("got files %q in %s, want %q", got, dir, want)
 	}
+}
+
+// TestRemotePipelinesStayReusable: the same holds for the state of a temporary cluster.
+func TestRemotePipelinesStayReusable(t *testing.T) {
+	const command = runPipeline + " -on ssh:local -env CONTROL"
+	files := map[string]string{"words.hcl": pipelineFile}
+	maps.Copy(files, threeFiles)
+	eachReleaseSince(t, level.Slices, func(t *testing.T, from *release) {
+		p := newProject(t, from, files)
+		p.checkFailure(command, "b", outcome{calls: []string{"a", "b", "c"}, code: exitTasksFailed})
+		p.upgrade()
+		p.check(command, outcome{calls: []string{"b", "join"}, stdout: pipelineStdout})
+		p.checkPipelineOutputs("out", pipelineOutputs)
+	})
 }
