@@ -192,7 +192,7 @@ func (r *row) wantsNewer() bool {
 	case !r.isNewest():
 		return false
 	case !r.HasRun(): // before an upgrade, its runs may have expired
-		jobHasNeverRun := n.standing.Run == ""
+		jobHasNeverRun := n.stands() && n.standing.Run == ""
 		return !n.hasLeads() || jobHasNeverRun || r.hasNewLookup
 	}
 	return r.hasNewLookup || r.Slice == n.table.Latest && r.lagsBehind()

@@ -30,7 +30,8 @@ const month = "1999-11-"
 //	start NAME                                            the first step of the job's plan starts
 //	succeed RUN, fail RUN                                 a run ends
 //	step NAME                                             start and succeed
-//	skip NAME DAY, delete RUN                             a user does that
+//	skip NAME DAY, delete RUN, remove NAME                a user does that
+//	kept NAME: RUN; RUN                                   check which of the job's runs may not expire
 //	plan NAME: ITEM; ITEM                                 check the steps, waits and remakes of the job's plan
 //	status NAME: DAY STATE; DAY STATE                     check its slices
 func TestScenarios(t *testing.T) {
@@ -129,6 +130,10 @@ func (s *scenario) play(line string) {
 		s.apply(&fsm.SkipSlice{Namespace: "default", Name: name, Slice: fsm.NewSliceRecord(day(args), nil)})
 	case "delete":
 		s.apply(&fsm.DeleteRun{Run: name})
+	case "remove":
+		s.apply(&fsm.WriteStanding{What: fsm.WriteStanding_WHAT_DELETE, Namespace: "default", Name: name})
+	case "kept":
+		s.check(s.keptRuns(name), want)
 	case "plan":
 		s.check(describePlan(s.plan(name)), want)
 	case "status":
@@ -136,6 +141,16 @@ func (s *scenario) play(line string) {
 	default:
 		s.t.Fatalf("%s: unknown line", s.position)
 	}
+}
+
+func (s *scenario) keptRuns(name string) (kept []string) {
+	snap := s.store.Snapshot()
+	for i := range s.runs[name] {
+		if r := snap.Run(sheaf.RunID(fmt.Sprint(name, i+1))); r != nil && NewKeeper(snap).Needs(r) {
+			kept = append(kept, string(r.ID))
+		}
+	}
+	return kept
 }
 
 func day(args []string) sheaf.Params {
