@@ -6,6 +6,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/sheaf-run/agent/client/results"
@@ -19,6 +20,7 @@ import (
 	"github.com/sheaf-run/agent/data/source/https"
 	"github.com/sheaf-run/agent/data/source/ipfs"
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
@@ -97,7 +99,14 @@ func (c *Client) cacheDir() string { return cmp.Or(c.cfg.CacheDir, filepath.Join
 
 // provide returns the sources of an offer, and their description for the servers.
 func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Throttle) (s source.Config, all []sheaf.NodeSource, err error) {
-	s = source.Config{StagingDir: c.dir, User: o.user, Hidden: c.hidden()}
+	s = source.Config{StagingDir: c.dir, User: o.user, Hidden: c.hidden(), Attributes: c.cfg.Attributes}
+	for _, d := range c.cfg.Drivers {
+		for _, v := range localexec.Inherited(d.Env) {
+			if path, ok := strings.CutPrefix(v, "PATH="); ok {
+				s.InheritedPath = path
+			}
+		}
+	}
 	if c.cfg.Shell != nil && c.cfg.Shell.SparesHome && netfs.Has(c.dir) && netfs.Measure(c.dir) {
 		s.StampDir = filepath.Join(c.dir, "stamps")
 	}

@@ -3,6 +3,7 @@
 package nodefiles
 
 import (
+	"cmp"
 	"path"
 	"regexp"
 	"slices"
@@ -37,13 +38,29 @@ func (t Task) getenv(name string) (value string, set bool) {
 	return "", false
 }
 
-// SearchPath returns the absolute directories in the task's PATH, in the form of that variable.
+// SearchPath returns the absolute directories in the task's PATH on this node, in the form of that variable.
 func (t Task) SearchPath() string {
 	list, set := t.getenv("PATH")
 	if !set {
-		list = localexec.DefaultPath
+		list = cmp.Or(t.Sources.InheritedPath, localexec.DefaultPath)
+	}
+	expanded, err := sheaf.Expand(list, func(name string) (string, bool) {
+		attribute, ok := strings.CutPrefix(name, "node.attr.")
+		return cmp.Or(t.Sources.Attributes[attribute], localexec.DefaultPath), ok // this node may compare for a host that is gone
+	})
+	if err == nil {
+		list = expanded
 	}
 	return strings.Join(slices.DeleteFunc(strings.Split(list, ":"), func(dir string) bool { return !path.IsAbs(dir) }), ":")
+}
+
+// statedPath is the PATH in which [Command.Digest] looks for the program. Stored digests depend on it, so it leaves to the traces what
+// the node adds.
+func (t Task) statedPath() string {
+	if list, set := t.getenv("PATH"); set {
+		return list
+	}
+	return localexec.DefaultPath
 }
 
 func (t Task) command() string {
@@ -71,9 +88,9 @@ func (t Task) program() string {
 		}
 		return path.Join("/", command)
 	}
-	for dir := range strings.SplitSeq(t.SearchPath(), ":") {
+	for dir := range strings.SplitSeq(t.statedPath(), ":") {
 		candidate := path.Join("/", dir, command)
-		if info := t.statFile(candidate); info != nil && isExecutable(info) {
+		if info := t.statFile(candidate); path.IsAbs(dir) && info != nil && isExecutable(info) {
 			return candidate
 		}
 	}

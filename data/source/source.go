@@ -128,6 +128,9 @@ type Config struct {
 
 	// TaskEnv has the variables that exec tasks inherit on this node, as NAME=value. They say where a task's programs are.
 	TaskEnv []string
+	// InheritedPath, if it is set, is the PATH that they inherit without those. Attributes has what their own PATH may refer to.
+	InheritedPath string
+	Attributes    map[string]string
 
 	// OriginalPath, if it is set, returns the path that a file had before the directory of a local pipeline was renamed. FormerDirs has
 	// the earlier paths of that directory.

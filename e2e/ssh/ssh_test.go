@@ -64,6 +64,11 @@ var scenarios = []scenario{
 		agent run -on ssh:h1 -- "mine from the PATH of the login; ls $PWD" 2> /dev/null
 		ssh h1 'ls -i .cache/sheaf/agents' | cmp - ../before`, "0\n3\nfrom the PATH of the login\n"},
 	{"job run", []string{""}, "on='-on ssh:h1'; " + harness.JobRunScenario, harness.JobRunScenarioOutput},
+	{"reuse follows the PATH of the login", []string{""}, `
+		for name in one two; do mkdir $name; printf '#!/bin/sh\necho %s\n' $name > $name/tool; chmod +x $name/tool; done
+		printf 'job "x" {\nreuse = true\nshell = "tool; cat /proc/sys/kernel/random/uuid"\n}\n' > x.hcl
+		for name in one one two; do PATH=$PWD/$name:$PATH agent job run -on ssh:local x.hcl 2> /dev/null | xargs; done |
+			uniq | cut -d ' ' -f 1`, "one\ntwo\n"},
 	{"errors", []string{"", noSpace},
 		`try() { agent run -on "$1" "${@:3}" -- touch ran 2> ../err; echo $? $(grep -c "$2" ../err); cat ../err >&2; }
 		try ssh:h1,nosuch.invalid 'nosuch.invalid: .*resolve'; try ssh:other@h1 'Permission denied'; try ssh:h1:23 refused
