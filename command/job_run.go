@@ -146,7 +146,7 @@ func (j *jobRunCommand) checkJob(c *cobra.Command, job *sheaf.Job) error {
 	if _, err := pipeline.Select([]*sheaf.Job{job}, j.Only); err != nil {
 		return err
 	}
-	if j.printOnly {
+	if j.printOnly && j.Timeout >= 0 { // CheckFlags rejects a negative one
 		ignored.Print.Warn(j.UI, c, connection.AgentFlags...)
 		if !j.On.Standing {
 			ignored.Print.Warn(j.UI, c, "on")

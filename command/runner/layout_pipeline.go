@@ -20,7 +20,7 @@ type pipelineLayout struct {
 
 func (l *pipelineLayout) selectJobs(all []*sheaf.Job) ([]*sheaf.Job, error) {
 	jobs, err := pipeline.Prepare(l.Builder, all, l.Only)
-	if err != nil || l.Detach || l.DryRun || l.stores(jobs) {
+	if err != nil || l.Detach || l.DryRun && l.On.Local || l.stores(jobs) {
 		return jobs, err
 	}
 	return jobs, cmp.Or(pipeline.CheckDir(l.UI, jobs, l.Dir), pipeline.CheckBucket(l.UI, jobs, l.Bucket))

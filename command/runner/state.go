@@ -53,8 +53,11 @@ func (r *Runner) openRunList() *statedir.Dir {
 // describeState returns the row of `agent state list`.
 func (r *Runner) describeState(file string) statedir.Description {
 	words := append(slices.Clone(r.Style.StateKey), r.On.Flag(), file)
-	if r.hasShell() {
+	switch {
+	case r.hasShell():
 		words = []string{file}
+	case r.Style.ShellDefaults:
+		return statedir.Description{Command: file + " " + r.On.Flag(), IsLasting: true}
 	}
 	return statedir.Description{Command: strings.Join(words, " "), Out: r.Dir, IsLasting: true}
 }
