@@ -134,7 +134,7 @@ func (j *jobRunCommand) selectTarget(c *cobra.Command) (kind target.Kind, argume
 	}
 	j.targets.WarnIgnored(j.Env, kind)
 	b := j.Builder
-	b.ResultDir, b.Local, b.AllowsImage = j.Dir, j.On.Local, j.On.MayHavePods
+	b.ResultDir, b.Local = j.Dir, j.On.Local
 	if hasOwnFiles := j.On.Remote && !j.On.SharedFS; on != "" && hasOwnFiles && (j.On.Standing || !j.printOnly) {
 		b.Upload = true
 	}

@@ -20,6 +20,8 @@ type decoder struct {
 	schemas map[string]sheaf.ConfigSchema
 	ctx     *hcl.EvalContext
 
+	forImage bool // see Options.ForImage
+
 	positions        map[string]hcl.Range // JSON path to position; "" is the job's header
 	failedPaths      map[string]bool      // paths with a reported error: the rules skip them
 	sensitivePaths   map[string]bool      // paths with values of sensitive variables
@@ -200,6 +202,7 @@ func evaluate(src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, Diag
 	if body == nil {
 		return nil, nil, d.diags.truncate()
 	}
+	d.forImage = opts.ForImage
 	job, others := d.document(body, opts, limit)
 	d.complete(job, opts.Local)
 	d.warnMixedNormalization(src)

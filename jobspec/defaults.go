@@ -125,7 +125,7 @@ func outputDefaults(path string, outputs []sheaf.Output, isSet func(string) bool
 // defaultBackups returns true if a second attempt at a partition is harmless, because the task accesses only its inputs and
 // outputs. With exec, and maybe with a plugin, it has the machine's network whatever the job sets.
 func defaultBackups(j *sheaf.Job) bool {
-	isolated := j.Task.Driver == "wasm" || j.Task.Driver == "containerd" || j.Task.Driver == "mock"
+	isolated := j.Task.Driver == "wasm" || j.Task.Driver == "containerd" && !j.Task.IsShell() || j.Task.Driver == "mock"
 	return isolated && j.Task.Network == sheaf.NetworkNone && j.Type == sheaf.JobBatch
 }
 

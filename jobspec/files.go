@@ -234,19 +234,25 @@ func escapeHeredoc(s string) string { return strings.NewReplacer("${", "$${", "%
 
 // quoteStartHeredoc is like quoteHeredoc, for a string that may refer to values of a start.
 func quoteStartHeredoc(s string) string {
+	return quoteLines(s, quoteStartTemplate, sheaf.CutStartReference)
+}
+
+// quoteLines writes a template of several lines as a heredoc, and another with quoteLine. cut finds its first reference.
+func quoteLines(s string, quoteLine func(string) string, cut func(string) (plain, name, rest string)) string {
 	var text, body strings.Builder
 	for rest := s; ; {
-		plain, name, after := sheaf.CutStartReference(rest)
+		plain, name, after := cut(rest)
 		text.WriteString(plain)
 		body.WriteString(escapeHeredoc(plain))
 		if name == "" {
 			break
 		}
 		body.WriteString("${" + name + "}")
+		text.WriteString("value")
 		rest = after
 	}
 	if !strings.HasPrefix(quoteHeredoc(text.String()), "<<") {
-		return quoteStartTemplate(s)
+		return quoteLine(s)
 	}
 	return "<<" + heredocDelimiter + "\n" + body.String() + heredocDelimiter
 }

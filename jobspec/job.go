@@ -102,8 +102,8 @@ func (b *block) job(j *sheaf.Job) {
 		in.boolArg("direct", &j.Publish.Direct)
 		in.reportUnknown()
 	})
-	b.shell(j) // it sets the paths at which a reduce reads
-	b.singleBlock("reduce", 1, func(in *block) { in.reduce(j) })
+	inherited := b.shell(j, nil) // it sets the paths at which a reduce reads
+	b.singleBlock("reduce", 1, func(in *block) { in.reduce(j, inherited) })
 	b.singleBlock("multiregion", 0, func(in *block) {
 		j.Multiregion = &sheaf.Multiregion{}
 		in.multiregion(j.Multiregion)
@@ -249,14 +249,14 @@ func (w *writer) job(j *sheaf.Job) {
 	if j.Parallelism != nil {
 		w.parallelism(j.Parallelism)
 	}
-	w.task(j, &j.Task)
+	inherited := w.taskOrShell(j, j, nil)
 	for _, out := range j.Outputs {
 		w.output(out)
 	}
 	w.retry(j.Retry)
 	w.failure(j.Failure)
 	w.placement(j)
-	w.lifecycleBlocks(j)
+	w.lifecycleBlocks(j, inherited)
 	for _, n := range j.Notify {
 		w.notify(n)
 	}

@@ -13,14 +13,14 @@ import (
 
 // The blocks that control a run's lifecycle: when it starts, and what happens to its outputs.
 
-// reduce reads a reduce block: a task with its own outputs.
-func (b *block) reduce(j *sheaf.Job) {
+// reduce reads a reduce block: a task with its own outputs. Its shell gets the image of inherited, which may be nil.
+func (b *block) reduce(j *sheaf.Job, inherited *sheaf.Task) {
 	r := &sheaf.Reduce{Name: b.label}
 	j.Reduce = r
 	b.singleBlock("task", 1, func(in *block) { in.task(&r.Task) })
 	b.eachBlock("output", "outputs", 1, func(in *block) { r.Outputs = append(r.Outputs, in.output()) })
 	reducing := j.Reducing()
-	b.shell(reducing)
+	b.shell(reducing, inherited)
 	r.Task, r.Outputs = reducing.Task, reducing.Outputs
 	b.reportUnknown()
 }
@@ -145,7 +145,7 @@ func (c *checker) periodic(p *sheaf.Periodic) {
 	}
 }
 
-func (w *writer) lifecycleBlocks(j *sheaf.Job) {
+func (w *writer) lifecycleBlocks(j *sheaf.Job, inherited *sheaf.Task) {
 	if j.Publish != nil {
 		w.open("publish", "")
 		w.startTemplateArg("to", j.Publish.To)
@@ -155,7 +155,7 @@ func (w *writer) lifecycleBlocks(j *sheaf.Job) {
 	}
 	if r := j.Reduce; r != nil {
 		w.open("reduce", r.Name)
-		w.task(j, &r.Task)
+		w.taskOrShell(j, j.Reducing(), inherited)
 		for _, out := range r.Outputs {
 			w.output(out)
 		}

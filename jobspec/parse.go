@@ -36,6 +36,9 @@ type Options struct {
 	// Local sets the defaults of `agent run FILE`: reuse, one attempt, one core, and no limits for exec. Jobs cannot depend on
 	// jobs outside the file.
 	Local bool
+
+	// ForImage says that the caller will give the exec tasks an image, so that they must record a network that they state.
+	ForImage bool
 }
 
 // Parse parses a jobspec, HCL or JSON, sets the defaults and checks the job. A source that begins with '{' is JSON. The error has

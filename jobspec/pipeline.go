@@ -208,7 +208,7 @@ func localResources(prefix string, t *sheaf.Task, isSet func(path string) bool) 
 		r.Cores = 1
 	}
 	for _, name := range []string{"memory", "disk", "pids"} {
-		if t.Driver == "exec" && !isSet(prefix+name) && !slices.Contains(r.Unlimited, name) {
+		if (t.Driver == "exec" || t.IsShell()) && !isSet(prefix+name) && !slices.Contains(r.Unlimited, name) {
 			r.Unlimited = append(r.Unlimited, name)
 		}
 	}

@@ -9,31 +9,50 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// The argument shell is a shorthand: it becomes an exec task that runs bash. See [sheaf.Task.IsShell].
+// The argument shell is a shorthand: it becomes a task that runs bash, with exec or in a container. See [sheaf.Task.IsShell].
 
-// shell reads the argument shell of a job or a reduce, after its task, inputs and outputs.
-func (b *block) shell(j *sheaf.Job) {
-	e := b.expr("shell")
-	b.shellResources(&j.Task, e != nil)
-	if e == nil {
-		return
+// shellTaskName is the name of a shell's task without a task block.
+const shellTaskName = "shell"
+
+// shell reads the argument shell of a job or a reduce with those beside it, after its task, inputs and outputs. It returns the task if it
+// has an image. outer is that result for the job of a reduce.
+func (b *block) shell(j *sheaf.Job, outer *sheaf.Task) (inherited *sheaf.Task) {
+	e, t := b.expr("shell"), &j.Task
+	b.shellResources(t, e != nil)
+	b.shellEnv(t, e != nil)
+	image := b.shellImage(t, outer, e != nil)
+	if e == nil || !b.checkShellTask(t, image != "") {
+		return nil
 	}
-	t := &j.Task
-	if t.Driver != "" || t.Config != nil {
-		b.reportArg("shell", "shell and the task's driver and config exclude each other", "", "keep only the other settings in the task")
-		return
-	}
-	t.Name, t.Driver, t.Config = cmp.Or(t.Name, "shell"), "exec", map[string]any{"command": "bash"}
+	driver, added := cmp.Or(t.Driver, "containerd"), t.Config
+	t.Name, t.Driver, t.Config = cmp.Or(t.Name, shellTaskName), "exec", map[string]any{"command": "bash"}
 	for _, path := range []string{b.field("task.config"), b.field("task.env")} {
 		if !b.isSet(path) {
 			b.positions[path] = e.Range()
 		}
 	}
 	awaitByDefault(b.field("task."), t, b.isSet)
+	b.shellScript(j, e)
+	if image == "" {
+		return nil
+	}
+	stated := t.Network
+	t.NetworkStated = stated == sheaf.NetworkNone
+	t.UseImage(driver, image)
+	t.Network = cmp.Or(stated, t.Network)
+	maps.Copy(t.Config, added)
+	return t
+}
+
+// shellScript gives the task of a job its script, and the variables that this refers to.
+func (b *block) shellScript(j *sheaf.Job, e hclsyntax.Expression) {
+	t := &j.Task
 	prelude := shellPrelude(j)
 	template, ok := b.decodeTemplate("shell", e)
 	if !ok {
@@ -62,6 +81,24 @@ func (b *block) shell(j *sheaf.Job) {
 		t.Env[valueVariable(i)] = "${" + ref + "}"
 	}
 	t.Config["args"] = []any{"-c", sheaf.EscapeTemplate(prelude + script), sheaf.ShellName}
+}
+
+// shellEnv reads the argument env beside shell, which needs no task block.
+func (b *block) shellEnv(t *sheaf.Task, hasShell bool) {
+	task := *b
+	task.path = b.field("task")
+	switch {
+	case b.body.Attributes["env"] == nil:
+		b.knownArgs["env"] = true
+	case !hasShell:
+		b.expr("env")
+		b.reportArg("env", "env belongs in the task", "", "move it into the block task "+quoted(cmp.Or(t.Name, "NAME")))
+	case b.isSet(task.field("env")):
+		b.expr("env")
+		b.reportArg("env", "there is a second env", "", "move its variables into the one in the task")
+	default:
+		task.templateMapArg("env", &t.Env)
+	}
 }
 
 // shellResources reads a resources block beside shell, which needs no task block.

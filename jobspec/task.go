@@ -27,7 +27,8 @@ func (b *block) task(t *sheaf.Task) {
 	b.boolArg("await_background", &t.AwaitBackground)
 	b.traceArg(t)
 	b.stringArg("network", &t.Network)
-	t.NetworkStated = t.Network == sheaf.NetworkNone && t.IsContainer()
+	getsImage := b.forImage && (t.Driver == "" || t.Driver == "exec")
+	t.NetworkStated = t.Network == sheaf.NetworkNone && (t.IsContainer() || getsImage)
 	b.singleBlock("resources", 0, func(in *block) { in.resources(&t.Resources) })
 	b.reportUnknown()
 }
@@ -168,17 +169,18 @@ func (c *checker) envName(path, name string) {
 	}
 }
 
-func (w *writer) task(j *sheaf.Job, t *sheaf.Task) {
-	w.open("task", t.Name)
-	w.stringArg("driver", t.Driver, "")
-	if len(t.Config) > 0 {
+// taskSettings writes the content of a task block. The driver, config and env are those of stated, which is t unless shell implies them.
+func (w *writer) taskSettings(j *sheaf.Job, t, stated *sheaf.Task) {
+	isShort := stated != t
+	w.stringArg("driver", stated.Driver, "")
+	if len(stated.Config) > 0 {
 		w.open("config", "")
-		for _, name := range slices.Sorted(maps.Keys(t.Config)) {
-			w.arg(name, w.configValue(t.Config[name]))
+		for _, name := range slices.Sorted(maps.Keys(stated.Config)) {
+			w.arg(name, w.configValue(stated.Config[name]))
 		}
 		w.close()
 	}
-	w.stringMapArg("env", t.Env, quoteTemplate)
+	w.stringMapArg("env", stated.Env, quoteTemplate)
 	for _, x := range t.Secrets {
 		w.secret(x)
 	}
@@ -190,11 +192,14 @@ func (w *writer) task(j *sheaf.Job, t *sheaf.Task) {
 	w.stringArg("kill_signal", t.KillSignal, defaultKillSignal)
 	w.durationArg("kill_timeout", t.KillTimeout, defaultKillTimeout)
 	w.boolArg("checkpoint", t.Checkpoint, false)
-	w.boolArg("await_background", t.AwaitBackground, false)
+	w.boolArg("await_background", t.AwaitBackground, isShort && canAwait(t))
 	w.boolArg("trace", t.IsTraced(), true)
-	if t.NetworkStated || t.Network != sheaf.NetworkNone {
+	network := sheaf.NetworkNone
+	if isShort && t.IsContainer() {
+		network = sheaf.NetworkHost
+	}
+	if t.NetworkStated || t.Network != network {
 		w.arg("network", quote(t.Network))
 	}
 	w.resources(j, t)
-	w.close()
 }

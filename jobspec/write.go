@@ -44,11 +44,14 @@ func (w *writer) open(kind, label string) {
 	if label != "" {
 		kind += " " + quote(label)
 	}
-	w.pending = append(w.pending, kind+" {\n")
+	w.openIfUsed(kind)
 	if label != "" {
 		w.flush()
 	}
 }
+
+// openIfUsed begins a block that is left out if it stays empty.
+func (w *writer) openIfUsed(header string) { w.pending = append(w.pending, header+" {\n") }
 
 func (w *writer) close() {
 	if n := len(w.pending); n > 0 {

@@ -56,6 +56,7 @@ type poolBlock struct {
 		Kubectl     []string `hcl:"kubectl,optional"`
 		Pod         string   `hcl:"pod,optional"`
 		RelayImage  string   `hcl:"relay_image,optional"`
+		Image       string   `hcl:"image,optional"`
 		OpenNetwork bool     `hcl:"open_network,optional"`
 	} `hcl:"launcher,block"`
 }

@@ -18,6 +18,8 @@ const (
 	AnyShape = "*"
 	// DigestAttribute has the digest of a pod's image.
 	DigestAttribute = "pool.digest"
+	// NoImageDigest stands for the digest of a shape without an image. Its pods need only the agent, and run any module.
+	NoImageDigest = "none"
 	// OpenNetworkAttribute is set on pods that take tasks with [Task.NetworkStated].
 	OpenNetworkAttribute = "pool.open_network"
 	// PodLease is the least time for which a pod may be out of reach. All pods share one connection, which may be cut.
@@ -25,6 +27,8 @@ const (
 
 	// podMemoryPerCore is the memory of a task that states none.
 	podMemoryPerCore Size = 2 << 30
+	// podCompilerMemory is added for the runtime of WebAssembly.
+	podCompilerMemory Size = 1 << 30
 )
 
 // podScratch are the directories that every pod empties for each task.
@@ -34,7 +38,7 @@ var podScratch = []string{"/run", "/tmp", "/var/tmp"}
 type PodShape struct {
 	Namespace string     `json:"namespace"` // of Sheaf
 	Driver    string     `json:"driver"`    // that the pod stands in for
-	Image     string     `json:"image"`     // as the job names it
+	Image     string     `json:"image"`     // as the job names it; "" for WebAssembly
 	Mounts    []PodMount `json:"mounts"`    // by path
 	Cores     int        `json:"cores"`     // of a task
 	Memory    Size       `json:"memory"`    // the most that a task may use
@@ -86,6 +90,9 @@ func ShapeOf(job *Job) PodShape {
 	s.PullSecret, _ = t.Config[RegistrySecret].(string)
 	s.WritableRoot, s.NeedsEntrypoint = t.HasWritableRoot(), t.UsesImageEntrypoint()
 	s.Memory = max(s.Memory, job.Retry.MaxMemory)
+	if s.IsWasm() { // the driver has its own files and limits
+		s.Mounts, s.Memory = podMounts(&Job{}), max(r.Memory, job.Retry.MaxMemory)+podCompilerMemory
+	}
 	if !r.IsUnstated("disk") {
 		s.Disk = r.Limits().Disk
 	}
@@ -119,6 +126,9 @@ func podMounts(job *Job) (mounts []PodMount) {
 	return mounts
 }
 
+// IsWasm reports whether the pods run WebAssembly.
+func (s PodShape) IsWasm() bool { return s.Driver == "wasm" }
+
 // Key identifies a shape.
 func (s PodShape) Key() string {
 	text, _ := json.Marshal(s) // it has only plain values
@@ -132,8 +142,11 @@ func CheckPodTask(job *Job) error {
 	image, _ := t.Config["image"].(string)
 	_, _, isArchive := CutArchive(image)
 	switch {
+	case t.Driver == "wasm":
+	case t.Setup != nil:
+		return Invalid.New("a pod cannot run a setup").WithHint("install the programs in an image")
 	case !t.IsContainer():
-		return Invalid.New("a pod needs a task with an image").WithHint(`write driver = "containerd" and config { image = "…" }`)
+		return Invalid.New("a pod needs a task with an image").WithHint(`write image = "…" beside shell, or add -image`)
 	case isArchive:
 		return Invalid.New("Kubernetes cannot load an archive").WithHint("push the image to a registry")
 	case t.Worker != nil && t.HasWritableRoot():

@@ -101,6 +101,8 @@ type PoolLauncher struct {
 	Kubectl    []string `json:"kubectl,omitempty"`
 	Pod        string   `json:"pod,omitempty"`         // YAML that is merged into each pod
 	RelayImage string   `json:"relay_image,omitempty"` // a copy of busybox
+	// Image is the image of exec tasks that no node and no other pool can run.
+	Image string `json:"image,omitempty"`
 	// OpenNetwork admits tasks that state network = "none", although they have their pod's network.
 	OpenNetwork bool `json:"open_network,omitempty"`
 }
@@ -163,7 +165,7 @@ func (p Pool) WithDefaults() Pool {
 		p.Namespaces = []string{DefaultNamespace}
 	}
 	if len(p.Node.Drivers) == 0 && p.HasPods() {
-		p.Node.Drivers = []string{"containerd", "apptainer"}
+		p.Node.Drivers = []string{"containerd", "apptainer", "wasm"}
 	} else if len(p.Node.Drivers) == 0 {
 		p.Node.Drivers = []string{"exec", "wasm"}
 	}
@@ -253,10 +255,12 @@ func (l *PoolLauncher) validate() error {
 	case l == nil:
 	case !slices.Contains([]string{LauncherCommand, LauncherKubernetes, LauncherSlurm, LauncherSSH}, l.Kind):
 		return Invalid.Errorf("unknown launcher %q", l.Kind).WithField("launcher").WithHint(`use "kubernetes", "slurm", "ssh" or "command"`)
-	case l.Kind != LauncherKubernetes && (len(l.Kubectl) > 0 || l.Pod+l.RelayImage != "" || l.OpenNetwork):
-		return Invalid.New(`only the launcher "kubernetes" has kubectl, pod, relay_image and open_network`).WithField("launcher")
+	case l.Kind != LauncherKubernetes && (len(l.Kubectl) > 0 || l.Pod+l.RelayImage+l.Image != "" || l.OpenNetwork):
+		return Invalid.New(`only the launcher "kubernetes" has kubectl, pod, image, relay_image and open_network`).WithField("launcher")
 	case l.Kind == LauncherKubernetes && (l.Start+l.List+l.Cancel+l.Dir != "" || len(l.Sbatch) > 0):
 		return Invalid.New(`the launcher "kubernetes" has no scripts, sbatch and dir`).WithField("launcher")
+	case strings.Contains(l.Image, "-archive:"):
+		return Invalid.New("Kubernetes cannot load an archive").WithField("launcher.image").WithHint("push the image to a registry")
 	case l.Kind == LauncherSSH && (l.Start+l.List+l.Cancel+l.Dir != "" || len(l.Sbatch) > 0):
 		return Invalid.New(`the launcher "ssh" has only the settings hosts and config`).WithField("launcher")
 	case l.Kind == LauncherSSH:

@@ -34,15 +34,6 @@ type Task struct {
 // IsTraced reports whether the task allows tracing.
 func (t *Task) IsTraced() bool { return t.Trace == nil || *t.Trace }
 
-// ShellName is $0 of a script that was written as the argument shell of a jobspec.
-const ShellName = "sheaf-shell"
-
-// IsShell reports whether a task was written as the argument shell. Its script links the inputs and outputs into its working directory.
-func (t *Task) IsShell() bool {
-	args, _ := t.Config["args"].([]any)
-	return t.Driver == "exec" && len(args) == 3 && args[2] == ShellName
-}
-
 // JobFile is a file that is embedded in the job. The task finds it in its working directory.
 type JobFile struct {
 	Path       string `json:"path"`                 // relative, clean

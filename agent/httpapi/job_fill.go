@@ -16,6 +16,13 @@ func (a *API) fill(job *sheaf.Job, start time.Time) (*sheaf.Job, error) {
 	if err != nil {
 		return nil, err
 	}
+	inImage := a.Server.Snapshot().WithPoolImage(job)
+	if inImage != job {
+		if err := jobspec.Check(inImage, nil); err != nil {
+			return nil, sheaf.Invalid.New("no node has the driver exec, and the job cannot run in the image of a pool instead").WithCause(err)
+		}
+	}
+	job = inImage
 	run, err := periodic.Fill(job, start)
 	if err != nil || run == job {
 		return run, err

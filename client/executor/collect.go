@@ -48,6 +48,7 @@ type collection struct {
 	manifest    []byte
 	bytes       int64 // of its files
 	digest      [sha256.Size]byte
+	hasFiles    bool   // its outputs have any
 	onlyLinks   bool   // all that the task has left are links to its inputs
 	wroteInputs bool   // it wrote files to its inputs, which are not kept
 	note        []byte // for its stderr
@@ -150,7 +151,10 @@ func (c *collector) finish(x *execution.Execution, work *collection, failure *co
 	if work.wanted && x.Stop != execution.StopKilled {
 		c.deliverer.count(x, work)
 	}
-	t.leftovers = (t.leftovers && !work.onlyLinks) || work.wroteInputs
+	if work.job.Task.IsShell() && !work.inWorker { // the driver has seen the links, or has taken the directory for an output
+		t.leftovers = !work.onlyLinks && (t.leftovers || sandbox.NeedsShellDir(work.job))
+	}
+	t.wroteInputs, t.hasFiles = work.wroteInputs, work.hasFiles
 	c.loop.Core.Collected(x, work.digest)
 }
 
@@ -163,7 +167,7 @@ func (c *collection) gather(ctx context.Context) *collectError {
 	}
 	if c.exited && c.job.Task.IsShell() {
 		var err error
-		c.onlyLinks, err = c.space.DropLinks(c.job.Inputs, c.files)
+		c.onlyLinks, err = c.space.DropLinks(c.job, c.files)
 		if err != nil && c.wanted {
 			return &collectError{sheaf.FailOutput, withHint(err)}
 		}
@@ -228,7 +232,7 @@ func (c *collection) digestOutputs(ctx context.Context) *collectError {
 	default:
 		return &collectError{sheaf.FailOutput, withHint(err)}
 	}
-	c.manifest, c.bytes = m.Encode(), m.Bytes
+	c.manifest, c.bytes, c.hasFiles = m.Encode(), m.Bytes, len(m.Files) > 0
 	c.digest, c.note = output.Digest(c.manifest), emptyDirNote(m.EmptyDirs, c.files)
 	return nil
 }

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"time"
@@ -68,15 +69,26 @@ func describeFailure(x *execution.Execution) {
 	text.Message = runState(x.Run).secrets.set.Mask(text.Message)
 	t := findTask(x)
 	if t != nil && t.log.store != nil && x.Result.Outcome != sheaf.OutcomeSucceeded {
-		text.Stderr = execution.LastLines(t.log.store.Tail(true, execution.MaxStderr))
-		if hitReadOnlyRoot(x, text.Stderr) {
-			text.Message = execution.Clip(text.Message+readOnlyHint, execution.MaxMessage)
+		line, stderr := runState(x.Run).task.FailedLine(string(t.log.store.Tail(true, execution.MaxStderr)))
+		text.Stderr = execution.LastLines([]byte(stderr))
+		if line > 0 && x.Result.Failure == sheaf.FailExit {
+			text.Message += fmt.Sprintf(" at line %d of shell", line)
 		}
+		if hitReadOnlyRoot(x, text.Stderr) {
+			text.Message += readOnlyHint(&runState(x.Run).job.Task)
+		}
+		text.Message = execution.Clip(text.Message, execution.MaxMessage)
 	}
 }
 
 // readOnlyHint names the output path first: with a writable root, a task that misspells it succeeds without files.
-const readOnlyHint = "; the image is read-only: check the output path, or else add -writable-root (writable_root = true)"
+func readOnlyHint(t *sheaf.Task) string {
+	hint := "; the image is read-only: check the output path, or else add -writable-root (writable_root = true)"
+	if !t.IsShell() && len(t.WorkingFiles()) > 0 {
+		hint += "; a job with image and shell may write beside its scripts"
+	}
+	return hint
+}
 
 // hitReadOnlyRoot reports whether a failed container with a read-only root has printed the message of EROFS.
 func hitReadOnlyRoot(x *execution.Execution, stderr string) bool {

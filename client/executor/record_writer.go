@@ -233,8 +233,11 @@ func appendRecord(x *execution.Execution) error {
 		rec.Manifest, rec.Trace, logs = t.manifest, t.trace, t.log.store
 	}
 	st := runState(x.Run).store
-	if t != nil && t.leftovers && r.Outcome == sheaf.OutcomeSucceeded {
-		_ = st.MarkLeftovers() // only a hint
+	if t != nil && r.Outcome == sheaf.OutcomeSucceeded {
+		st.NoteFiles(t.leftovers, t.hasFiles)
+		if t.wroteInputs {
+			_ = st.MarkLeftovers() // only a hint
+		}
 	}
 	return st.Append(rec, logs)
 }

@@ -175,7 +175,7 @@ func (d *runData) coreSpec() execution.Spec {
 	s.Slots = sheaf.RefersTo(&job.Task, workdir.SlotReference)
 	s.SameProgram = job.Meta[localexec.SameProgramMeta] != ""
 	hasFiles := len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task)
-	s.Stages = hasFiles || s.Checkpoint || job.Task.HasWritableRoot()
+	s.Stages = hasFiles || s.Checkpoint || job.Task.HasWritableRoot() || job.Task.IsShellInImage()
 	s.SyncsOut = job.Meta[shareddir.OutMeta] != ""
 	s.Shards = job.Split != nil || (job.Splits() && len(job.Inputs) > 0)
 	switch {

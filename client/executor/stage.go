@@ -34,6 +34,7 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 	req := sandbox.Request{
 		Run: r.BaseID(), Partition: partition, Attempt: attempt, Store: d.store,
 		Outputs: job.Outputs, Whole: true, Stager: in.stager, Reusable: !d.reduce, User: d.user,
+		ShellDir: sandbox.NeedsShellDir(job),
 	}
 	req.Shard, req.Broadcasts = in.whole.CutBroadcasts(job)
 	var own sheaf.Shard

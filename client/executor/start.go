@@ -81,6 +81,7 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 	start.Env = d.secrets.set.Env(start.Env)
 	if space := findSpace(x); space != nil {
 		mountSpace(start, d, space)
+		s.mountShellDir(start, x, space)
 	}
 	addMounts(start, d.files...)
 	if d.environment != nil {
@@ -115,6 +116,18 @@ func mountSpace(start *driverpb.Start, d *runData, space *sandbox.Space) {
 		sandbox.HostPaths(start.Env, start.Mounts)
 		space.NoteHostPaths(d.job.Inputs)
 	}
+}
+
+// mountShellDir gives a shell in an image its working directory. That of a worker stays for its life.
+func (s *starter) mountShellDir(start *driverpb.Start, x *execution.Execution, space *sandbox.Space) {
+	if !sandbox.NeedsShellDir(runState(x.Run).job) {
+		return
+	}
+	dir := space.ShellDir()
+	if x.Worker != nil {
+		dir = s.workers.slot(x).space.ShellDir()
+	}
+	addMounts(start, &driverpb.Mount{Source: dir, Target: sheaf.WorkingDir})
 }
 
 // addMounts appends to the mounts of a command, without changing a list that it shares with others.

@@ -69,13 +69,16 @@ func (d *runData) diskLimit() int64 { return int64(d.limits.Disk) }
 
 // task is the executor's data of an execution with directories or logs. Most executions have neither, and no task.
 type task struct {
-	unstage   func() // cancels its staging
-	space     *sandbox.Space
-	restored  checkpointOrigin
-	log       taskLog
-	manifest  []byte // of its outputs, encoded
-	trace     []byte // encoded
-	leftovers bool   // it left files that are not kept
+	unstage  func() // cancels its staging
+	space    *sandbox.Space
+	restored checkpointOrigin
+	log      taskLog
+	manifest []byte // of its outputs, encoded
+	trace    []byte // encoded
+
+	leftovers   bool // it left files in its working directory
+	wroteInputs bool
+	hasFiles    bool // in its outputs
 }
 
 // findTask returns the task of x, or nil.

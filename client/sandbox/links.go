@@ -18,12 +18,15 @@ import (
 // DropLinks removes the links to inputs and outputs from the working directory of a shell task whose processes have all ended. A
 // directory in the place of an output's link, as after `rm -rf o; mkdir o`, becomes that output. It reports whether only the files of the
 // job remain.
-func (s *Space) DropLinks(inputs []sheaf.Input, files []sheaf.JobFile) (clean bool, err error) {
+func (s *Space) DropLinks(job *sheaf.Job, files []sheaf.JobFile) (clean bool, err error) {
 	dir := s.Scratch
+	if NeedsShellDir(job) {
+		dir = s.ShellDir()
+	}
 	if i := slices.IndexFunc(s.Outputs, func(o output.Dir) bool { return o.Target == sheaf.WorkingDir }); i >= 0 {
 		dir = s.Outputs[i].Host
 	}
-	for _, in := range inputs {
+	for _, in := range job.Inputs {
 		if link := filepath.Join(dir, in.Name); isAbsoluteLink(link) {
 			err = errors.Join(err, os.Remove(link))
 		}

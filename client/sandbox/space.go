@@ -29,6 +29,7 @@ import (
 //	<run>/<partition>.<attempt>/in0, …    the staged inputs
 //	<run>/<partition>.<attempt>/shard     the task's list of them
 //	<run>/<partition>.<attempt>/scratch   the task's own
+//	<run>/<partition>.<attempt>/work      see [NeedsShellDir]
 //	<run>/files                           those that travel with the job
 //	<run>/broadcast-<n>/in0, …            the broadcast inputs
 //	<run>/broadcast-<n>/sheaf-work/<n>    copies of those that belong to a workspace
@@ -110,6 +111,7 @@ type Request struct {
 	Stager             *stage.Stager
 	// Reusable is set if other executions of the run need the same directories, as partitions do.
 	Reusable  bool
+	ShellDir  bool             // see [NeedsShellDir]
 	Workspace *sheaf.Workspace // from [Task.Workspace]
 	// Owner, if set, gets the same workspace each time, and nobody else gets it until [Root.ReleaseOwner].
 	Owner string
@@ -174,6 +176,11 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) (err error) {
 	if s.skeleton == nil {
 		if err := os.MkdirAll(s.Scratch, 0o755); err != nil {
 			return fmt.Errorf("create the scratch directory: %w", err)
+		}
+	}
+	if q.ShellDir {
+		if err := os.MkdirAll(s.ShellDir(), 0o755); err != nil {
+			return fmt.Errorf("create the working directory: %w", err)
 		}
 	}
 	if q.Gather != nil {
@@ -340,6 +347,7 @@ func (s *Space) Used(limit int64) int64 {
 		used = max(used, 0)
 	}
 	_ = filepath.WalkDir(s.Scratch, count)
+	_ = filepath.WalkDir(s.ShellDir(), count)
 	_ = filepath.WalkDir(s.CheckpointDir(), count)
 	for _, o := range s.Outputs {
 		if used > limit {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -45,7 +46,8 @@ type Task struct {
 	workspace          *sheaf.Workspace // nil if there is none
 	files, dirs, stdin []template       // its paths
 
-	request *requestTemplate // nil without a worker
+	request *requestTemplate    // nil without a worker
+	script  *shellscript.Launch // nil unless the task is a shell
 }
 
 // Compile compiles the task of a run of n partitions. Unknown references are Invalid errors, and so are two
@@ -74,7 +76,9 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 		}
 	}
 	var err error
-	if t.raw, err = marshalConfig(job.Task.Config); err != nil {
+	var config map[string]any
+	config, t.script = launchConfig(&job.Task)
+	if t.raw, err = marshalConfig(config); err != nil {
 		return nil, fmt.Errorf("write config of task %q: %w", job.Task.Name, err)
 	}
 	if t.config, err = refs.compileJSON(t.raw); err != nil {

@@ -43,6 +43,9 @@ func variables(run sheaf.RunID, job *sheaf.Job, n int, node Node) (map[string]st
 		setDefault(vars, name, value)
 	}
 	showWhole(vars)
+	if job.Task.IsShellInImage() {
+		setDefault(vars, "TMPDIR", "/tmp")
+	}
 	if len(job.Task.WorkingFiles()) > 0 {
 		setDefault(vars, noBytecode, "1")
 	}

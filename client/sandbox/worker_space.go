@@ -69,7 +69,7 @@ func (s *Space) HasSharedMounts() bool { return s != nil && len(s.moves) < len(s
 
 // Create creates the directories for a bound space like s. mounts are all of the worker's.
 func (w *WorkerSpace) Create(s *Space, mounts []*driverpb.Mount) error {
-	err := errors.Join(os.MkdirAll(w.Scratch, 0o755), os.Chmod(w.Dir, 0o700))
+	err := errors.Join(os.MkdirAll(w.Scratch, 0o755), os.MkdirAll(w.ShellDir(), 0o755), os.Chmod(w.Dir, 0o700))
 	for _, m := range s.boundMoves() {
 		if w.mounted[m.target] == "" {
 			err = errors.Join(err, os.MkdirAll(m.fixed, 0o777), os.Chmod(m.fixed, 0o777))

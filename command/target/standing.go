@@ -16,7 +16,7 @@ import (
 )
 
 // StandingTraits are those of the cluster that the connection flags select.
-var StandingTraits = Traits{Name: "cluster", Remote: true, Standing: true, MayHavePods: true}
+var StandingTraits = Traits{Name: "cluster", Remote: true, Standing: true}
 
 // StandingKind returns the row of that cluster.
 func StandingKind(*pflag.FlagSet) Kind {

@@ -20,8 +20,6 @@ type Traits struct {
 	SharedFS bool
 	// Inherits means that tasks outside containers have all variables of the caller.
 	Inherits bool
-	// MayHavePods means that its nodes may run only containers. So -image applies to the plain tasks of a jobspec too.
-	MayHavePods bool
 	// UploadsDirectly means that nodes send their outputs to a bucket themselves, because all other bytes cross one connection.
 	UploadsDirectly bool
 	// Path, if set, is the template of PATH for exec tasks that do not set it.

@@ -39,7 +39,7 @@ var errStopped = errors.New("it was stopped before it started")
 // launch creates the container, starts it, and follows it to its end. Once the creation has begun it is
 // completed, so that no partial container is left.
 func (s *session) launch(e *execution) *driverpb.Exited {
-	if err := s.resolveWorkDir(e); err != nil {
+	if err := s.resolveDirs(e); err != nil {
 		return notStarted(err)
 	}
 	select {
@@ -134,6 +134,9 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	}
 	if len(sources) > 0 && isVisible(created.GetPid()) {
 		err = checkMounts(created.GetPid(), sources)
+	}
+	if err == nil {
+		err = addHomeLayer(created.GetPid(), e, spec.Process.User)
 	}
 	if err == nil {
 		err = checkCommand(created.GetPid(), spec.Process, t.args(e.conf)[0])

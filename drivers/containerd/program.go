@@ -29,7 +29,8 @@ const (
 
 // execute runs an execution in the container, on the worker's thread.
 func (w *worker) execute(j *job) {
-	placed, err := w.attachMounts(j.mounts, j.e.dir)
+	j.home.attach()
+	placed, err := attachMounts(j.mounts, j.e.dir)
 	if err == nil {
 		w.runProgram(j)
 	} else {
@@ -38,7 +39,7 @@ func (w *worker) execute(j *job) {
 	if !j.reusable {
 		return
 	}
-	if err := w.reset(j.mounts[:placed]); err != nil {
+	if err := w.reset(j.mounts[:placed], j.home); err != nil {
 		j.reusable = false
 		slog.Debug("container not reused", "container", w.container, "execution", j.e.id, "error", err)
 	}

@@ -32,6 +32,11 @@ func detachMounts(e *execution) ([]detachedMount, error) {
 	if dir := e.tmpDir(); dir != "" {
 		list = append(list, &driverpb.Mount{Source: dir, Target: "/tmp"})
 	}
+	return openMounts(list)
+}
+
+// openMounts sorts a list, and opens its mounts as detachMounts does.
+func openMounts(list []*driverpb.Mount) ([]detachedMount, error) {
 	slices.SortStableFunc(list, func(a, b *driverpb.Mount) int { return strings.Compare(a.GetTarget(), b.GetTarget()) })
 	open := mount.Hold
 	if !kernel.HasMountSetattr() {
@@ -56,13 +61,17 @@ func closeMounts(all []detachedMount) {
 	}
 }
 
-// enter moves the calling thread into a container's mount namespace permanently, and unmounts the files with
-// which the supervisor was started, so that programs cannot find them.
-func (w *worker) enter(namespace int, tmpfs []specs.Mount) error {
+// enterMounts moves the calling thread into a container's mount namespace permanently.
+func enterMounts(namespace int) error {
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {
 		return err
 	}
-	if err := unix.Setns(namespace, unix.CLONE_NEWNS); err != nil {
+	return unix.Setns(namespace, unix.CLONE_NEWNS)
+}
+
+// enter calls enterMounts, and unmounts the files with which the supervisor was started, so that programs cannot find them.
+func (w *worker) enter(namespace int, tmpfs []specs.Mount) error {
+	if err := enterMounts(namespace); err != nil {
 		return err
 	}
 	for _, path := range []string{supervisorDir + "/agent", supervisorDir + "/socket"} {
@@ -89,7 +98,7 @@ func (w *worker) enter(namespace int, tmpfs []specs.Mount) error {
 
 // attachMounts mounts an execution's files at their paths, and returns how many of them it has mounted. dir is the working
 // directory.
-func (w *worker) attachMounts(all []detachedMount, dir string) (int, error) {
+func attachMounts(all []detachedMount, dir string) (int, error) {
 	for i, h := range all {
 		move := func() error {
 			return unix.MoveMount(h.fd, "", unix.AT_FDCWD, h.target, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
@@ -148,11 +157,14 @@ func createMountPoint(h detachedMount) error {
 }
 
 // reset unmounts the execution's files and deletes the program's other files.
-func (w *worker) reset(all []detachedMount) error {
+func (w *worker) reset(all []detachedMount, home *homeLayer) error {
 	for _, h := range slices.Backward(all) {
 		if err := unix.Unmount(h.target, 0); err != nil {
 			return fmt.Errorf("unmount %s: %w", h.target, err)
 		}
+	}
+	if err := home.detach(); err != nil {
+		return err
 	}
 	for _, s := range w.scratch {
 		if s.isClean() {

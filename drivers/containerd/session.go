@@ -36,6 +36,7 @@ type execution struct {
 	conf      config          // of start; a recovered execution has only WritableRoot
 	imageDir  string          // the image's working directory, if collecting has replaced it
 	dir       string          // its working directory in the container
+	home      string          // its home in the container, if that gets a writable layer
 	window    drivers.Window
 	logs      *drivers.WorkerLogs // nil unless it is a worker
 	pid       uint32              // its container's PID 1, as seen by the host

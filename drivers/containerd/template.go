@@ -30,6 +30,7 @@ type template struct {
 	entrypoint  []string
 	cmd         []string
 	missingDirs []string // those of tmpDirs that the image does not have
+	home        home
 }
 
 // allowIOUring extends containerd's default seccomp profile: jobs written for 0.2.0 may depend on io_uring.
@@ -59,11 +60,6 @@ func newTemplate(ctx context.Context, conn *client.Client, img client.Image, sna
 		return nil, fmt.Errorf("inspect its files: %w", err)
 	}
 	defer func() { _ = snapshots.Remove(context.WithoutCancel(ctx), view) }() // otherwise it is removed with the lease
-	foreign := image.Architecture != runtime.GOARCH
-	err = inspectFiles(ctx, files, func(root *os.Root) { foreign, t.missingDirs = foreign || hasLoader(root), missingTmpDirs(root) })
-	if err != nil {
-		return nil, err
-	}
 	spec, err := oci.GenerateSpec(ctx, conn, &containers.Container{ID: "template", Snapshotter: snapshotter, SnapshotKey: view},
 		oci.WithImageConfigArgs(img, nil),
 		oci.WithRootFSReadonly(),
@@ -74,6 +70,13 @@ func newTemplate(ctx context.Context, conn *client.Client, img client.Image, sna
 	)
 	if err != nil {
 		return nil, invalid("its user cannot be found: "+err.Error(), "name one that the image's /etc/passwd has, or give numbers")
+	}
+	foreign := image.Architecture != runtime.GOARCH
+	err = inspectFiles(ctx, files, func(root *os.Root) {
+		foreign, t.missingDirs, t.home = foreign || hasLoader(root), missingTmpDirs(root), findHome(root, spec.Process)
+	})
+	if err != nil {
+		return nil, err
 	}
 	restrictArchitectures(spec.Linux.Seccomp, foreign)
 	spec.Linux.Seccomp.Syscalls = append(spec.Linux.Seccomp.Syscalls, allowIOUring)

@@ -13,12 +13,20 @@ import (
 // the image's files, or be the root.
 const outputWorkDir = "/run/sheaf-work"
 
-// resolveWorkDir sets an execution's working directory, and gives the mounts in it their paths in the container.
-func (s *session) resolveWorkDir(e *execution) error {
+// resolveDirs sets an execution's working directory and home.
+func (s *session) resolveDirs(e *execution) error {
 	t, err := s.driver.template(e.start.GetHandle())
-	if err != nil {
-		return err
+	if err == nil {
+		err = t.resolveWorkDir(e)
 	}
+	if err == nil {
+		t.home.resolveHome(e)
+	}
+	return err
+}
+
+// resolveWorkDir sets an execution's working directory, and gives the mounts in it their paths in the container.
+func (t *template) resolveWorkDir(e *execution) error {
 	e.dir = cmp.Or(e.conf.Cwd, t.spec.Process.Cwd)
 	in, mounts, err := drivers.CutWorkingDir(e.start.GetMounts())
 	if err != nil || in.Output == "" && len(in.Files) == 0 {
@@ -28,7 +36,9 @@ func (s *session) resolveWorkDir(e *execution) error {
 	if dir := in.InWorkspace(mounts); dir != "" {
 		e.dir = dir
 	} else if in.Output != "" {
-		e.dir, e.imageDir = outputWorkDir, t.spec.Process.Cwd
+		if e.dir = outputWorkDir; !e.conf.Shell {
+			e.imageDir = t.spec.Process.Cwd
+		}
 		mounts = append(mounts, &driverpb.Mount{Source: in.Output, Target: e.dir})
 	}
 	for _, m := range in.Files {

@@ -66,6 +66,7 @@ type worker struct {
 type job struct {
 	e             *execution
 	mounts        []detachedMount
+	home          *homeLayer       // may be nil
 	exited        *driverpb.Exited // nil if it did not start, so that another container may run it
 	reusable      bool             // the container is as good as new
 	exitedCleanly bool             // no process of the program is left in the container
@@ -293,7 +294,7 @@ func createPlaceholders(dir string) (emptyDir, emptyFile string, err error) {
 
 // runPooled runs an execution in a pooled container.
 func (s *session) runPooled(e *execution) *driverpb.Exited {
-	if err := s.resolveWorkDir(e); err != nil {
+	if err := s.resolveDirs(e); err != nil {
 		return notStarted(err)
 	}
 	if err := chownMounts(e, s.imageUser(e.start)); err != nil {
@@ -315,9 +316,10 @@ func (s *session) runPooled(e *execution) *driverpb.Exited {
 			closeMounts(mounts)
 			return notStarted(err)
 		}
-		j := &job{e: e, mounts: mounts, done: make(chan struct{})}
+		j := &job{e: e, mounts: mounts, home: openHomeLayer(e, w.user), done: make(chan struct{})}
 		w.work <- j
 		<-j.done
+		j.home.close()
 		closeMounts(mounts)
 		switch {
 		case j.reusable && e.logs == nil && !e.single:

@@ -68,7 +68,9 @@ func (c *container) resolve(likeContainerd bool) error {
 		}
 		dir = addHostPath(c.Dir) // so that .. leads where it does on the host
 	case in.Output != "":
-		dir, c.imageDir = workPath, imageDir
+		if dir = workPath; !c.conf.Shell {
+			c.imageDir = imageDir
+		}
 		add(c.Dir, dir)
 	case c.conf.Cwd != "" || likeContainerd || len(in.Files) == 0 && imageDir != "/":
 		dir = cmp.Or(c.conf.Cwd, imageDir)
@@ -82,7 +84,7 @@ func (c *container) resolve(likeContainerd bool) error {
 	for _, p := range c.conf.HostPaths {
 		addHostPath(p)
 	}
-	c.task = task{Argv: c.img.argv(c.conf), Env: environment(c.Start, c.img), Dir: dir}
+	c.task = task{Argv: c.img.argv(c.conf), Env: c.environment(), Dir: dir}
 	return c.setMounts(slices.Concat(mounts, others, []*driverpb.Mount{{Source: self, Target: initPath, ReadOnly: true}}))
 }
 

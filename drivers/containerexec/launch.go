@@ -149,9 +149,13 @@ func mountSpec(m *driverpb.Mount) string {
 func quote(field string) string { return `"` + strings.ReplaceAll(field, `"`, `""`) + `"` }
 
 // environment returns the image's variables, overridden by those of the task and of its devices.
-func environment(start *driverpb.Start, img *image) (env []string) {
+func (c *container) environment() (env []string) {
+	start, defaults := c.Start, c.img.config.Env
+	if c.conf.Shell && !c.conf.WritableRoot { // the home that the image names is read-only
+		defaults = append(slices.Clip(defaults), "HOME=/tmp")
+	}
 	values := map[string]string{"PATH": localexec.DefaultPath, "HOME": "/tmp"}
-	for _, v := range slices.Concat(img.config.Env, start.GetEnv(), start.GetDevices().GetEnv()) {
+	for _, v := range slices.Concat(defaults, start.GetEnv(), start.GetDevices().GetEnv()) {
 		name, value, _ := strings.Cut(v, "=")
 		values[name] = value
 	}

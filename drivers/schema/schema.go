@@ -16,6 +16,7 @@ var containerAttributes = []sheaf.ConfigAttribute{
 	{Name: "args", Kind: sheaf.ConfigStrings, Doc: "instead of the image's command"},
 	{Name: sheaf.CwdArgument, Kind: sheaf.ConfigString, Doc: "the working directory in the container, instead of the image's"},
 	{Name: sheaf.WritableRootArgument, Kind: sheaf.ConfigBool, Doc: "lets the task change the image's files, until it ends"},
+	{Name: sheaf.ShellArgument, Kind: sheaf.ConfigBool, Doc: "marks the task that a job's `image` and `shell` stand for"},
 	{Name: sheaf.RegistrySecret, Kind: sheaf.ConfigString,
 		Doc: "the secret that the registry wants: `user:password`, or the JSON of a docker config"},
 }

@@ -10,6 +10,9 @@ import (
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	if slices.ContainsFunc(j.Tasks(), func(t *sheaf.Task) bool { return t.IsContainer() && t.Config[sheaf.ShellArgument] != nil }) {
+		return Scripts, "jobs with shell in an image"
+	}
 	if sheaf.RefersToAny(&j.Task, func(name string) bool { return slices.Contains(sheaf.RelativeReferences, name) }) {
 		return Relative, "jobs with ${item.rel_path}, ${item.rel_dir} or ${item.rel_stem}"
 	}

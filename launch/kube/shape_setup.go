@@ -66,7 +66,11 @@ func (s *shapeSetup) run(ctx context.Context, t *template) error {
 	if s.Digest == "" {
 		return s.pinRuns(ctx, t)
 	}
-	if s.image, err = t.findImage(ctx, pinnedName(s.Shape.Image, s.Digest), s.pullSecret); err != nil {
+	name := pinnedName(s.Shape.Image, s.Digest)
+	if s.Shape.IsWasm() { // the cluster can pull that one
+		name = t.relayImage
+	}
+	if s.image, err = t.findImage(ctx, name, s.pullSecret); err != nil {
 		return err
 	}
 	if s.Shape.NeedsEntrypoint {

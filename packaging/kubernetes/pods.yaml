@@ -17,7 +17,9 @@ data:
         cores  = 16
         memory = "64GiB"
       }
-      launcher "kubernetes" {}
+      launcher "kubernetes" {
+        image = "debian:13" # for jobs that name none
+      }
     }
 ---
 apiVersion: v1

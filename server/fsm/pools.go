@@ -22,6 +22,8 @@ func (c *SetOperator) level() (uint32, string) {
 	_ = json.Unmarshal(c.Pool.PoolJson, &pool) // Apply reports the error
 	isGoogle := func(source string) bool { return strings.HasPrefix(source, "gs://") }
 	switch {
+	case pool.HasPods() && pool.Launcher.Image != "":
+		return level.Scripts, "pools with an image"
 	case pool.HasPods():
 		return level.Pods, `pools with the launcher "kubernetes"`
 	case len(pool.Node.Writable) > 0 || slices.ContainsFunc(pool.Node.Sources, isGoogle):

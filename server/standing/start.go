@@ -89,7 +89,7 @@ func jobForStart(env chain.Env, x *state.Standing, spec *sheaf.Job, s chain.Star
 		now = time.UnixMilli(s.ScheduledMs)
 	}
 	if err == nil {
-		job, err = periodic.JobForRun(job, now)
+		job, err = periodic.JobForRun(env.Snapshot.WithPoolImage(job), now)
 	}
 	if err == nil && job.Publish != nil && job.Publish.Latest && env.IsSuperseded(x, s.Values, job.Publish.To) {
 		job.Publish = new(*job.Publish)

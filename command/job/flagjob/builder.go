@@ -34,9 +34,8 @@ type Builder struct {
 	Local bool
 	// Upload means that the inputs, modules and image archives that are paths are on this machine, and travel with the job.
 	Upload bool
-	// Image is the value of -image beside a jobspec, which Build accepts if AllowsImage. The caller applies it after checking the scripts.
-	AllowsImage bool
-	Image       string
+	// Image is the value of -image beside a jobspec. The caller applies it after checking the scripts.
+	Image string
 	// Params holds the values of -param. They apply to one run, so the caller applies them.
 	Params Params
 
@@ -84,7 +83,7 @@ func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
 	if dash == 0 && !b.FromFlags() && !isJobspec(args) {
 		b.flags.exec = true
 	}
-	if b.AllowsImage && b.flags.image != "" && dash < 0 && len(args) == 1 && isJobspec(args) {
+	if b.flags.image != "" && dash < 0 && len(args) == 1 && isJobspec(args) {
 		b.Image, b.flags.image = absoluteImage(sheaf.TrimImageScheme(b.flags.image)), ""
 	}
 	var job *sheaf.Job

@@ -42,21 +42,9 @@ func (f *containerFlags) apply(t *sheaf.Task, flags *pflag.FlagSet) error {
 	return nil
 }
 
-// UseImage turns an exec task into one of a container, which has the host's network like any other command.
-func UseImage(t *sheaf.Task, driver, image string) {
-	t.Driver = driver
-	t.Network = sheaf.NetworkHost
-	t.Config["image"] = sheaf.EscapeTemplate(image)
-	t.Config["entrypoint"] = []any{t.Config["command"]}
-	delete(t.Config, "command")
-}
-
-// ApplyImage gives Image to the tasks that were written as plain programs, and so expect an empty, writable working directory.
+// ApplyImage gives Image to the tasks that were written as plain programs.
 func (b *Builder) ApplyImage(job *sheaf.Job) {
-	for _, t := range job.Tasks() {
-		if b.Image != "" && t.Driver == "exec" {
-			UseImage(t, "containerd", b.Image)
-			t.Config[sheaf.CwdArgument] = "/tmp" // unless the task has files, which bring their own
-		}
+	if b.Image != "" {
+		*job = *job.WithImage(b.Image)
 	}
 }

@@ -67,7 +67,8 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	if path == "-" && b.flags.jobspec != nil { // it is loaded again, with other defaults
 		src = *b.flags.jobspec
 	}
-	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ(), Local: local}
+	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ(), Local: local,
+		ForImage: b.Image != "" && !local}
 	for _, assignment := range v.vars {
 		name, value, ok := strings.Cut(assignment, "=")
 		if !ok {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -67,7 +66,7 @@ func (r *Request) checkImage(ctx context.Context, ui *output.UI) error {
 	}
 	f.Driver = Apptainer
 	switch {
-	case !r.On.Local:
+	case !r.On.Local, r.Jobspec.File != "": // the agent of a jobspec chooses for all its images
 	case !r.Output.DryRun:
 		return r.chooseRuntime(ctx, ui)
 	case r.Resume.Mode != uptodate.All: // the image's ID decides what is done
@@ -148,7 +147,7 @@ func (f *Image) Apply(job *sheaf.Job, driver string, hostPaths []string) {
 		return
 	}
 	t := &job.Task
-	flagjob.UseImage(t, driver, f.Name)
+	t.UseImage(driver, sheaf.EscapeTemplate(f.Name))
 	if f.WritableRoot {
 		t.Config[sheaf.WritableRootArgument] = true
 	}

@@ -64,7 +64,7 @@ func Kind(set *pflag.FlagSet) target.Kind {
 		names = append(names, "disk")
 	}
 	return target.Kind{
-		Traits: target.Traits{Name: name, Remote: true, MayHavePods: true, UploadsDirectly: true},
+		Traits: target.Traits{Name: name, Remote: true, UploadsDirectly: true},
 		Flags:  names,
 		New:    f.newTarget,
 	}
@@ -183,7 +183,8 @@ func (s *supplier) listImages(jobs []*sheaf.Job) (images []string, err error) {
 			if err := sheaf.CheckPodTask(step); err != nil {
 				return nil, exit.Errorf(exit.Unplaced, "-on kubernetes: job %s: %s", job.Name, phrase.WithHint(err))
 			}
-			if image := imageOf(&step.Task); !strings.Contains(image, "${") && step.Task.Config[sheaf.RegistrySecret] == nil {
+			image := imageOf(&step.Task)
+			if image != "" && !strings.Contains(image, "${") && step.Task.Config[sheaf.RegistrySecret] == nil {
 				images = append(images, image)
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 )
 
-// leftoversName is an empty file in a run's directory: tasks that succeeded left files in their working directories or inputs.
+// leftoversName is an empty file in a run's directory: tasks that succeeded have written to their inputs.
 const leftoversName = "left"
 
 // MarkLeftovers records that a task left files that are not kept.
@@ -23,7 +23,14 @@ func (r *Run) MarkLeftovers() error {
 	return err
 }
 
-// HasLeftovers reports whether MarkLeftovers was called.
+// NoteFiles records whether a task has left files in its working directory, and in its outputs. It lasts only for this process.
+func (r *Run) NoteFiles(inWorkingDir, inOutputs bool) {
+	r.hasScratch.CompareAndSwap(false, inWorkingDir)
+	r.hasOutputs.CompareAndSwap(false, inOutputs)
+}
+
+// HasLeftovers reports whether MarkLeftovers was called, or tasks have written only to their working directories. Beside outputs, such
+// files are scratch.
 func (r *Run) HasLeftovers() bool {
-	return r.leftovers.Load() || exists(filepath.Join(r.dir, leftoversName))
+	return r.leftovers.Load() || r.hasScratch.Load() && !r.hasOutputs.Load() || exists(filepath.Join(r.dir, leftoversName))
 }

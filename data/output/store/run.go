@@ -29,8 +29,10 @@ type Run struct {
 	id        sheaf.RunID
 	dir       string
 	leftovers atomic.Bool // see MarkLeftovers
-	traces    traceFile
-	objects   objectIndex
+
+	hasScratch, hasOutputs atomic.Bool // see NoteFiles
+	traces                 traceFile
+	objects                objectIndex
 
 	flushing  sync.Mutex      // held while a batch is written; guards the following fields up to mu
 	batch     []pendingRecord // taken from waiting, not durable yet

@@ -15,6 +15,8 @@ type Task struct {
 	Args         []string `json:"args"`
 	Cwd          string   `json:"cwd"`
 	WritableRoot bool     `json:"writable_root"`
+	// Shell says that the task is a script, which expects a writable home, and has no use for the image's working directory.
+	Shell bool `json:"shell"`
 	// RegistrySecret is read by the client, which sends its value with Prepare.
 	RegistrySecret string `json:"registry_secret"`
 }

@@ -22,6 +22,9 @@ func (p *Pool) addLoad(w Work, count int) {
 		return
 	}
 	shape := sheaf.ShapeOf(w.Job)
+	if shape.IsWasm() {
+		w.Digest = sheaf.NoImageDigest
+	}
 	key := shape.Key()
 	i := slices.IndexFunc(p.shapes, func(s shapeLoad) bool { return s.key == key && s.digest == w.Digest })
 	if i < 0 {

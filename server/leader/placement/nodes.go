@@ -66,6 +66,7 @@ func (e *Evaluator) exclusion(n *state.Node, r *state.Run) string {
 	case n.Retired:
 		return "was started before its pool was changed"
 	case r == nil:
+	case n.IsPod() && n.Attributes[sheaf.DigestAttribute] == sheaf.NoImageDigest && e.solo.owner(n.ID) == "":
 	case n.IsPod() && !r.IsPinned():
 		return "is a pod, and the digest of the run's image is not known yet"
 	case n.IsPod() && n.Attributes[sheaf.DigestAttribute] != r.CurrentDigest():

@@ -21,7 +21,7 @@ var (
 	Local   = target.Traits{Name: "local", Local: true, Inherits: true}
 	SSH     = target.Traits{Name: "ssh", Remote: true}
 	Slurm   = target.Traits{Name: "slurm", Remote: true, SharedFS: true, Inherits: true}
-	Cluster = target.Traits{Name: "cluster", Remote: true, Standing: true, MayHavePods: true}
+	Cluster = target.Traits{Name: "cluster", Remote: true, Standing: true}
 )
 
 // NewUI returns a UI without stdin, and what it writes.

@@ -1,0 +1,57 @@
+package sandbox
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// shellDirName is the working directory of a shell in an image. It is beside the scratch directory, which belongs to the driver.
+const shellDirName = "work"
+
+// NeedsShellDir reports whether the client must give a job's task its working directory: the image's own is read-only.
+func NeedsShellDir(job *sheaf.Job) bool {
+	return job.Task.IsShellInImage() && !slices.ContainsFunc(job.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir })
+}
+
+// ShellDir returns the directory for [NeedsShellDir].
+func (s *Space) ShellDir() string { return filepath.Join(s.dir, shellDirName) }
+
+// ShellDir returns the directory for [NeedsShellDir].
+func (w *WorkerSpace) ShellDir() string { return filepath.Join(w.Dir, shellDirName) }
+
+// launchConfig returns the config with which a driver starts a task, and the script if it is a shell.
+func launchConfig(t *sheaf.Task) (map[string]any, *shellscript.Launch) {
+	if !t.IsShell() {
+		return t.Config, nil
+	}
+	args, _ := t.Config["args"].([]any)
+	template, _ := args[1].(string)
+	script, err := sheaf.Expand(template, func(string) (string, bool) { return "", false })
+	launch := shellscript.NewLaunch(script)
+	entrypoint, _ := t.Config[sheaf.EntrypointArgument].([]any)
+	runsBash := t.Config["command"] == "bash" || len(entrypoint) == 1 && entrypoint[0] == "bash"
+	if err != nil || launch == nil || !runsBash { // somebody has edited the long form
+		return t.Config, nil
+	}
+	config, words := maps.Clone(t.Config), []string{"-c", launch.Bash(), sheaf.ShellName}
+	if t.IsContainer() {
+		config[sheaf.EntrypointArgument], config[sheaf.ShellArgument], words = []string{"sh"}, true, launch.AnyShell(sheaf.ShellName)
+	}
+	for i, word := range words {
+		words[i] = sheaf.EscapeTemplate(word)
+	}
+	config["args"] = words
+	return config, launch
+}
+
+// FailedLine is [shellscript.Launch.FailedLine] for any task.
+func (t *Task) FailedLine(stderr string) (line int, rest string) {
+	if t.script == nil {
+		return 0, stderr
+	}
+	return t.script.FailedLine(stderr)
+}
