@@ -56,10 +56,22 @@ type Options struct {
 	Shell *localexec.Shell
 	// Engine, if set, starts the containers of Job.
 	Engine *engine.Engine
+	// Grants has what the command of Job allows it.
+	Grants
 	// ServerDir is where the server of an agent without a data directory keeps its state. If empty, that is in memory.
 	ServerDir string
 	// ClientDir is where the first client of such an agent keeps its data. If empty, that is in a temporary directory.
 	ClientDir string
+}
+
+// Grants are what a user gives to the jobs of a temporary agent.
+type Grants struct {
+	// Secrets replaces the stored values of secrets, by name.
+	Secrets map[string][]byte
+	// Publishes lets the client write to buckets with the user's credentials. The agent runs only the user's own jobs.
+	Publishes bool
+	// ProjectDir is that of the jobspec, or "" for the working directory. Links in inputs may lead into its hidden directories.
+	ProjectDir string
 }
 
 // Agent is one process of a cluster.

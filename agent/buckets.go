@@ -5,6 +5,7 @@ package agent
 import (
 	"github.com/sheaf-run/agent/client"
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -47,10 +48,18 @@ func (c *ClientConfig) sources(dst *client.Config) error {
 }
 
 // addUserSources lets an agent that serves only its own user read what that user's other tools read.
-func addUserSources(dst *client.Config) {
-	dst.Buckets = append(dst.Buckets, s3.UserBuckets()...)
+func addUserSources(dst *client.Config, isWritable bool) {
+	for _, b := range s3.UserBuckets() {
+		b.Writable = isWritable
+		dst.Buckets = append(dst.Buckets, b)
+	}
 	dst.UserGateways = true
 	for i := range dst.Web {
 		dst.Web[i].Private, dst.Web[i].Proxy = true, true
 	}
+}
+
+// followsOwnLinks returns [client.Config.FollowsLink] for an agent that serves only its own user.
+func followsOwnLinks(projectDir string) func(input, target string) bool {
+	return func(input, target string) bool { return ignore.CheckLink(input, target, projectDir) == "" }
 }

@@ -21,8 +21,18 @@ func (a *Agent) secretKeys() (rpc.Keys, error) {
 	case a.conf.bootstrapExpect() != 1:
 		return nil, nil
 	case a.conf.DataDir == "":
-		return sync.OnceValues(func() (*seal.Keys, error) { return seal.Parse([]byte(seal.NewKey())) }), nil
+		return sync.OnceValues(a.newTemporaryKeys), nil
 	}
 	stageCtx := dataPath(a.conf.DataDir, "server/secrets.key")
 	return func() (*seal.Keys, error) { return seal.LoadOrCreate(stageCtx) }, nil
+}
+
+// newTemporaryKeys returns a key that ends with the process, and that knows the secrets of the command in every namespace.
+func (a *Agent) newTemporaryKeys() (*seal.Keys, error) {
+	keys, err := seal.Parse([]byte(seal.NewKey()))
+	if err != nil {
+		return nil, err
+	}
+	keys.Held = func(label string) []byte { return a.opts.Secrets[rpc.SecretName(label)] }
+	return keys, nil
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/agent/audit"
+	"github.com/sheaf-run/agent/internal/engine"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/gateway"
@@ -33,6 +34,9 @@ type JoinOptions struct {
 	Isolate bool
 	// UserSources lets tasks read buckets and web servers with the settings of this process's user. InPlace implies it.
 	UserSources bool
+	// AnyRuntime lets Apptainer, runc, crun or Engine run the containers, if containerd cannot be used.
+	AnyRuntime bool
+	Engine     *engine.Engine
 	// HostCache, if set, has a directory for each host, in which fetched files outlive the client.
 	HostCache string
 

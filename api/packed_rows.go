@@ -48,3 +48,9 @@ func clearDialect(s *sheaf.Split) {
 		s.Separator, s.Quotes = "", ""
 	}
 }
+
+// JSON returns the body of the request. Unlike encoding/json, it includes rows that were read from a file.
+func (r SubmitRequest) JSON() ([]byte, error) {
+	parts, err := encodeBody(r)
+	return bytes.Join(parts, nil), err
+}

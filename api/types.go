@@ -37,6 +37,8 @@ type SubmitReply struct {
 type ParseRequest struct {
 	HCL  string            `json:"hcl"`            // text of the jobspec
 	Vars map[string]string `json:"vars,omitempty"` // values of its variables
+	// HasFiles accepts file blocks without content, and a table in a file, because a form will bring them.
+	HasFiles bool `json:"has_files,omitempty"`
 }
 
 // Run is a run with its job.

@@ -155,6 +155,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		MaxConcurrent:   c.cfg.MaxConcurrent,
 		EnforceDefaults: c.cfg.EnforceDefaults,
 		HasShell:        c.cfg.Shell != nil,
+		IsTemporary:     c.cfg.KeepDrivers || c.cfg.Transient != nil,
 		Devices:         inventory,
 		Drivers:         c.driverPoolConfig(),
 		Link: uplink.Config{

@@ -110,9 +110,10 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 	if c.cfg.Shell != nil && c.cfg.Shell.SparesHome && netfs.Has(c.dir) && netfs.Measure(c.dir) {
 		s.StampDir = filepath.Join(c.dir, "stamps")
 	}
+	s.FollowLinks, s.MayFollow = c.cfg.FollowsLink != nil, c.cfg.FollowsLink
 	if c.cfg.Shell != nil {
 		s.TaskEnv = c.cfg.Shell.Env
-		s.FollowLinks = true
+		s.FollowLinks, s.MayFollow = true, nil
 		s.FollowDirLinks = c.cfg.Shell.FollowDirLinks
 		s.Unfollowed = c.cfg.Shell.Unfollowed
 		s.OriginalPath, s.FormerDirs = c.cfg.Shell.OriginalPath, c.cfg.Shell.FormerDirs

@@ -23,6 +23,7 @@ func inputUpload(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			got.NoteLinks(e.ui, root)
 			if !e.ui.Structured() {
 				e.ui.Hintf("%s, %s; sent %s", phrase.Count(got.Files, "file"), phrase.Bytes(got.Bytes), phrase.Bytes(got.SentBytes))
 			}

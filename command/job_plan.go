@@ -131,7 +131,10 @@ func withPlanner(ctx context.Context, e *env, b *flagjob.Builder, job *sheaf.Job
 	if p.Client, err = e.conn.HomeClient(ctx, job); err != nil {
 		return err
 	}
-	if err := upload.Resolve(ctx, p.Client, job, upload.Printers(e.ui)); err != nil { // clients list the files
+	keeper := upload.NewKeeper(ctx, e.ui, p.Client)
+	defer keeper.Close()
+	keeper.ProjectDir = b.Dir()
+	if err := keeper.Resolve(ctx, job, upload.Printers(e.ui)); err != nil { // clients list the files
 		return err
 	}
 	return use(p)

@@ -28,7 +28,7 @@ With a file, flags override it: -input replaces the input with the same mount, -
 
 // pipelineFlags are the flags of `agent job run` that apply to a file with several jobs, besides those of agents and targets.
 var pipelineFlags = []string{"var", "var-file", "param", "only", "local", "on", "upload", "image", "j", "o", "detach", "hold", "rerun",
-	"timeout", "namespace", "json", "t", "q"}
+	"secret", "timeout", "namespace", "json", "t", "q"}
 
 // jobRunCommand is `agent job run`.
 type jobRunCommand struct {
@@ -58,6 +58,7 @@ func jobRun(e *env) *cobra.Command {
 	f.BoolVar(&j.Flat, "flat", false, "with -o, "+flatHelp)
 	f.BoolVar(&j.Unordered, "unordered", false, "print the output of each partition when it ends, not in the order of partitions")
 	f.BoolVar(&j.Now, "now", false, "for a job with a schedule: start a run now, too")
+	f.StringArrayVar(&j.Secrets, "secret", nil, "give a temporary cluster the secret `NAME=FILE`, which stays in memory; may be repeated")
 	f.StringArrayVar(&j.Only, "only", nil, "of a file with several jobs, run this `JOB` and those that it needs")
 	return c
 }

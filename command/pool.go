@@ -123,6 +123,9 @@ func poolJoin(e *env) *cobra.Command {
 				}
 				opts.Token = string(dialect.ToUTF8(token))
 			}
+			if opts.AnyRuntime { // without an engine, the drivers say what is missing
+				opts.Engine = localagent.FindEngine(c.Context())
+			}
 			opts.Ready = func(name, pool string) { fmt.Fprintf(e.ui.Stderr, "ready as node %s of pool %s\n", name, pool) }
 			e.hostsAgent.Store(true)
 			paceCollector(usualGCPercent, true)
@@ -144,6 +147,7 @@ func poolJoin(e *env) *cobra.Command {
 	f.BoolVar(&opts.InPlace, "in-place", false,
 		"for launchers: give tasks this process's variables and files, and stop when the command that made the token is gone")
 	f.BoolVar(&opts.Isolate, "isolate", false, "for launchers: with -in-place, give tasks only the variables of their job")
+	f.BoolVar(&opts.AnyRuntime, "any-runtime", false, "for launchers: without containerd, run containers as a local run would")
 	f.BoolVar(&opts.UserSources, "user-sources", false, "for launchers: let tasks read buckets and web servers with your own settings")
 	f.BoolVar(&stdio, "stdio", false, "for launchers: get the token and reach the server over stdin and stdout, and stop at end of file")
 	return c

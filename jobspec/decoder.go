@@ -21,6 +21,7 @@ type decoder struct {
 	ctx     *hcl.EvalContext
 
 	forImage bool // see Options.ForImage
+	hasFiles bool // the caller reads the files and the table that the job names
 
 	positions        map[string]hcl.Range // JSON path to position; "" is the job's header
 	failedPaths      map[string]bool      // paths with a reported error: the rules skip them
@@ -128,7 +129,7 @@ func (d *decoder) isSet(path string) bool {
 
 // validate applies the rules to the job.
 func (d *decoder) validate(job *sheaf.Job) {
-	for _, p := range validate(job, d.schemas, d.dir != "") {
+	for _, p := range validate(job, d.schemas, d.hasFiles) {
 		if d.hasError(p.Field) {
 			continue
 		}
@@ -202,7 +203,7 @@ func evaluate(src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, Diag
 	if body == nil {
 		return nil, nil, d.diags.truncate()
 	}
-	d.forImage = opts.ForImage
+	d.forImage, d.hasFiles = opts.ForImage, src.Dir != "" || src.HasFiles
 	job, others := d.document(body, opts, limit)
 	d.complete(job, opts.Local)
 	d.warnMixedNormalization(src)

@@ -65,7 +65,7 @@ func decodeJSONAt(src Source, start int, drivers map[string]sheaf.ConfigSchema) 
 		r.report(x.Problem.Field, x.Problem)
 	}
 	d.failedPaths = maps.Clone(r.failedPaths)
-	for _, p := range validate(job, drivers, src.Dir != "") {
+	for _, p := range validate(job, drivers, src.Dir != "" || src.HasFiles) {
 		if !d.hasError(p.Field) {
 			r.report(p.Field, p)
 		}

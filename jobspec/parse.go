@@ -17,6 +17,8 @@ type Source struct {
 	Dir  string // absolute; the base of relative paths. "" rejects relative paths, and files without content
 	Home string // absolute; replaces a leading ~ in paths; "" leaves it unchanged
 	Data []byte
+	// HasFiles says that the caller has the files and the table that the job names, although it has no Dir.
+	HasFiles bool
 }
 
 // Options are the options for evaluating a jobspec. The zero value sets no variables and does not check the driver.

@@ -147,6 +147,10 @@ func (a *API) operation(e endpoint) huma.Operation {
 		Extensions:  map[string]any{"x-sheaf-capability": string(e.capability)},
 		Middlewares: huma.Middlewares{auditEndpoint(e), a.authorize(e), a.rejectUnknownParams},
 	}
+	if takesForm(e.method, e.path) {
+		op.Description = "The body may also be multipart/form-data, with the fields jobspec, file, var, param and id."
+		op.Middlewares = append(op.Middlewares, a.convertForm)
+	}
 	if e.rowsPath != nil {
 		op.Middlewares = append(op.Middlewares, a.extractRows(e.rowsPath...))
 	}

@@ -56,10 +56,9 @@ func (a *API) checkRequest(r *http.Request) error {
 	if r.ContentLength != 0 && r.Method != http.MethodGet {
 		kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 		_, endpoint := proxy.SplitRegion(r.URL)
-		if err == nil && kind == "application/octet-stream" && takesBytes(endpoint.Path) {
-			kind = "application/json" // the only bodies that are not JSON; a form cannot send this type either
-		}
-		if err != nil || kind != "application/json" {
+		isAllowed := kind == "application/json" || kind == formType && takesForm(r.Method, endpoint.Path) ||
+			kind == "application/octet-stream" && takesBytes(endpoint.Path) // a page's form cannot send this type either
+		if err != nil || !isAllowed {
 			return unsupportedMediaError("Content-Type", r.Header.Get("Content-Type"), "send application/json")
 		}
 		if enc := r.Header.Get("Content-Encoding"); enc != "" {

@@ -125,7 +125,7 @@ func (a *API) submit(ctx context.Context, in *struct {
 }
 
 func (a *API) parse(ctx context.Context, in *struct{ Body api.ParseRequest }) (*Body[*sheaf.Job], error) {
-	job, err := a.Parse(ctx, jobspec.Source{Name: "jobspec", Data: []byte(in.Body.HCL)}, in.Body.Vars)
+	job, err := a.Parse(ctx, jobspec.Source{Name: "jobspec", Data: []byte(in.Body.HCL), HasFiles: in.Body.HasFiles}, in.Body.Vars)
 	if err != nil {
 		return nil, err
 	}

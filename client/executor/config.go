@@ -30,6 +30,8 @@ type Config struct {
 	MaxConcurrent int // concurrent executions, whatever resources are free; 0: no limit
 	// EnforceDefaults keeps the defaults of memory, disk and processes as limits.
 	EnforceDefaults bool
+	// IsTemporary means that no execution has to outlive this process.
+	IsTemporary bool
 	// HasShell means that the exec driver has a localexec.Shell, and so enforces memory without cgroups too.
 	HasShell     bool
 	Devices      *devices.Inventory // until SetDevices

@@ -79,6 +79,9 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 	item.Slot = x.Run.TakeSlot(x)
 	start.ConfigJson, start.Env = d.task.Expand(index, visibleAttempt(x), x.ID, item)
 	start.Env = d.secrets.set.Env(start.Env)
+	if len(t.Secrets) > 0 && t.Driver == "containerd" && s.cfg.IsTemporary && start.Share == "" {
+		start.Share = x.ID // a supervisor gets the variables over a socket, and containerd would store them
+	}
 	if space := findSpace(x); space != nil {
 		mountSpace(start, d, space)
 		s.mountShellDir(start, x, space)

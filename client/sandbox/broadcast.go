@@ -144,7 +144,7 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 	}
 	for _, m := range tree.Mounts {
 		if !q.Stager.Links {
-			if err := stage.Protect(m.Host); err != nil {
+			if err := stage.ProtectDirs(m.Host); err != nil {
 				return err
 			}
 		}

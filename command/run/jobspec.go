@@ -19,7 +19,7 @@ func runJobspec(ctx context.Context, env target.Env, req *request.Request, t tar
 	req.WarnIgnoredOnTarget(env.UI, env.Command)
 	r := &runner.Runner{Env: env, Style: runner.Shell, On: req.On, File: req.Jobspec.File, Uploads: req.OnCopies(), Only: req.Jobspec.Only,
 		Dir: req.Output.Dir, Bucket: req.Output.Bucket, Jobs: req.Tasks.Jobs, Rerun: req.Resume.Rerun, DryRun: req.Output.DryRun,
-		WarnUnsent: func(names []string) { req.WarnUnsent(env.UI, names) }}
+		Secrets: req.Jobspec.Secrets, WarnUnsent: func(names []string) { req.WarnUnsent(env.UI, names) }}
 	env.Builder.Image = req.Image.Name
 	if env.Builder.Env, err = req.FlagEnv(); err != nil {
 		return err

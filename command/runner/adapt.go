@@ -18,6 +18,9 @@ func (r *Runner) adapt(jobs []*sheaf.Job) error {
 	namespace := r.selectNamespace(jobs[0])
 	for _, job := range jobs {
 		job.Namespace = namespace
+		if !r.Style.SendsMissedFiles {
+			r.Builder.WarnRowPaths(job)
+		}
 		r.Builder.ApplyImage(job)
 		if r.Jobs > 0 && !r.hasShell() { // the shell limits all jobs together
 			job.Parallelism = &sheaf.Parallelism{Constant: r.Jobs}

@@ -146,7 +146,11 @@ func (l *singleLayout) finish(ctx context.Context, runs []sheaf.RunSummary) (err
 		progress.PrintProblems(l.UI, s, runArgs)
 		return exit.WithOutcome(errors.Join(err, printErr), exit.ForRun(s.RunStub))
 	}
-	progress.PrintOutcome(l.UI, l.UI.Stderr, s, runArgs)
+	reason := ""
+	if len(l.pipeline.Jobs) > 0 && s.Partitions.Reused == 0 { // `job wait` has no job
+		reason = l.pipeline.ExplainRerun(ctx, l.pipeline.Jobs[0], s)
+	}
+	progress.PrintOutcomeWithReason(l.UI, l.UI.Stderr, s, runArgs, reason)
 	if len(s.Failures) > 0 || s.Reduce != nil && s.Reduce.State == sheaf.PartitionFailed {
 		l.Builder.HintUnsentFiles()
 	}

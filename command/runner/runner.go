@@ -3,8 +3,10 @@ package runner
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/target"
@@ -29,7 +31,7 @@ type Runner struct {
 	// The values of flags.
 	Dir             string         // -o, unless that is a bucket
 	Bucket          *bucket.Prefix // may be nil
-	Only            []string
+	Only, Secrets   []string
 	Jobs            int // -j, or 0
 	ID              string
 	Timeout         time.Duration
@@ -55,6 +57,10 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 	if err := r.adapt(jobs); err != nil {
 		return err
 	}
+	secrets, err := r.readSecrets(jobs)
+	if err != nil {
+		return err
+	}
 	state, err := r.openState(jobs)
 	if err != nil {
 		return err
@@ -66,7 +72,8 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 	if r.Style.SendsMissedFiles {
 		s.pipeline.Missed = pipeline.AttachKnownFiles(r.Builder, jobs, state)
 	}
-	work := target.Work{Jobs: jobs, State: state, NamesLast: r.Style.NamesLast}
+	work := target.Work{Jobs: jobs, State: state, NamesLast: r.Style.NamesLast,
+		Grants: localagent.Grants{Secrets: secrets, Publishes: slices.ContainsFunc(jobs, publishes), ProjectDir: r.Builder.Dir()}}
 	if r.DryRun && r.On.Standing { // it stops no earlier runs
 		work.State = nil
 	}
@@ -77,6 +84,10 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 		s.attach(conn)
 		keeper := upload.NewKeeper(ctx, r.UI, conn.Client())
 		defer keeper.Close()
+		keeper.ProjectDir = r.Builder.Dir()
+		if err := s.registerSecrets(ctx, secrets); err != nil {
+			return err
+		}
 		switch err := s.upload(ctx, keeper); {
 		case err != nil:
 			return err
@@ -88,6 +99,8 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 		return s.execute(ctx)
 	})
 }
+
+func publishes(job *sheaf.Job) bool { return job.Publish != nil }
 
 // ownsRuns reports whether the runs end with this command.
 func (r *Runner) ownsRuns() bool { return r.Style.AlwaysOwnsRuns || !r.On.Standing }

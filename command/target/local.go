@@ -28,7 +28,7 @@ func (Local) Slots() (int, bool) { return 0, false }
 
 // Connect implements [Target], for the jobs of a jobspec. The agent of a command depends on its items, so package execution starts that.
 func (t Local) Connect(ctx context.Context, work Work, use func(Connection) error) error {
-	opts := localagent.Options{Shell: work.Shell}
+	opts := localagent.Options{Shell: work.Shell, Grants: work.Grants}
 	c := localConnection{state: work.State, limitsTasks: len(work.Jobs) == 1 && work.Shell == nil}
 	if !c.limitsTasks {
 		opts.MoreJobs = work.Jobs[1:]

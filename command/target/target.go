@@ -4,6 +4,7 @@ package target
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -87,6 +88,8 @@ type Work struct {
 	// State, if set, is what the next command with these jobs finds. A standing cluster lists its unfinished runs there. Any other keeps
 	// all its data there, so that outputs are reused.
 	State *statedir.Dir
+	// Grants are for an agent in this process.
+	Grants localagent.Grants
 	// Shell, if set, makes tasks on this machine behave like commands of the caller's shell.
 	Shell *localagent.Shell
 	// NamesLast means that `last` may refer to a run also if its cluster ends with the command.
@@ -109,4 +112,13 @@ type Connection interface {
 	Flush(ctx context.Context, runs ...sheaf.RunID)
 	// NoteEnd records that all submitted runs have ended. Without it, the next command with this state stops them.
 	NoteEnd() error
+}
+
+// RuntimeArgs returns the arguments of `agent pool join` for a host that runs jobs, or a command with these settings.
+func (s Settings) RuntimeArgs(jobs []*sheaf.Job) []string {
+	hasImage := func(job *sheaf.Job) bool { return slices.ContainsFunc(job.Tasks(), (*sheaf.Task).IsContainer) }
+	if s.Task.Image == "" && !slices.ContainsFunc(jobs, hasImage) {
+		return nil
+	}
+	return []string{"-any-runtime"}
 }

@@ -140,6 +140,7 @@ type TemporaryConnection struct {
 // runAgent runs the agent in the state, or else in a directory that is kept only for `last`.
 func (c *TemporaryConnection) runAgent(ctx context.Context, work Work, serve func(*localagent.Agent) error) (err error) {
 	sizing, opts := &sheaf.Job{Task: sheaf.Task{Driver: c.Target.Driver}}, localagent.Options{NoDrivers: c.Target.Driver == ""}
+	opts.Grants = work.Grants
 	if work.NamesLast {
 		c.last = work.State
 	}

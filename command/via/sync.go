@@ -13,12 +13,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/internal/userfiles/openfiles"
 	"github.com/sheaf-run/agent/resume/statedir"
 )
@@ -111,7 +111,7 @@ func (s *syncer) listOwn() (err error) {
 	s.next = nil
 	if err == nil && s.done != "" && !s.own.Rules.Returns(s.command.dir, s.done) {
 		return exit.Usagef("-done %q is ignored, so it would not come back from the host\n"+
-			"take it out of %s, or name another file", s.done, project.OwnIgnoreFile)
+			"take it out of %s, or name another file", s.done, ignore.OwnFile)
 	}
 	return err
 }
@@ -209,7 +209,7 @@ func (s *syncer) warnOfSecrets(state comparison, out string) {
 	var hidden []string
 	for p, stat := range state.There {
 		if stat.Kind == mirror.Ignored && out != "" && strings.HasPrefix(p, out) && state.Here[p].Kind == mirror.Absent &&
-			project.HasSecretName(strings.ToLower(path.Base(p))) && !s.own.Rules.Ignores.Matches(p, false) {
+			ignore.HasSecretName(strings.ToLower(path.Base(p))) && !s.own.Rules.Ignores.Matches(p, false) {
 			hidden = append(hidden, p)
 		}
 	}

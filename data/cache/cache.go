@@ -145,7 +145,10 @@ func Open(dir string, limit int64) (*Cache, error) {
 			return nil, fmt.Errorf("open the cache: %w", err)
 		}
 		parts := strings.Split(e.Name(), "-")
-		complete := info.Mode().IsRegular() && info.Mode()&0o666 == 0o444 // a file gets its mode last
+		complete := info.Mode().IsRegular() && info.Mode()&0o466 == 0o444 // a file gets its mode last
+		if complete && info.Mode()&0o200 == 0 {                           // as releases up to 0.8.0 wrote it
+			complete = os.Chmod(filepath.Join(dir, e.Name()), info.Mode()|0o200) == nil
+		}
 		if len(parts) != 3 || len(parts[0]) != hex.EncodedLen(sha256.Size) || parts[1] != fmt.Sprint(info.Size()) || !complete {
 			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
 				return nil, fmt.Errorf("clean the cache: %w", err)
@@ -168,6 +171,9 @@ func Open(dir string, limit int64) (*Cache, error) {
 	defer c.mu.Unlock()
 	return c, c.evict()
 }
+
+// fileMode is that of an ordinary file, because cp and tar keep it. Tasks get copies, or links in read-only mounts.
+const fileMode os.FileMode = 0o644
 
 // addedAt returns when a file was added to the cache. Its modification time may be that of the original.
 func addedAt(info os.FileInfo) int64 {
@@ -332,10 +338,9 @@ func (c *Cache) write(ctx context.Context, f *file, key Key, fetch Fetch) (int64
 	if err != nil {
 		return 0, errors.Join(err, out.remove())
 	}
-	// Several tasks link to the same file, so it must be read-only.
-	mode := os.FileMode(0o444)
+	mode := fileMode
 	if key.Exec {
-		mode = 0o555
+		mode |= 0o111
 	}
 	final := filepath.Join(c.dir, (&file{digest: f.digest, origin: f.origin, size: written}).name())
 	if key.Modified == 0 && out.file == nil {

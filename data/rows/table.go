@@ -352,3 +352,11 @@ func (r *reader) eachLine(end byte, yield func(line int64, text []byte) error) e
 		}
 	}
 }
+
+// CheckTask is CheckUsed for the columns that a task refers to.
+func (t *Table) CheckTask(task *sheaf.Task) error {
+	return t.CheckUsed(func(column int) bool {
+		name := t.Rows.Columns[column]
+		return sheaf.RefersTo(task, sheaf.RowReference(name)) || sheaf.RefersTo(task, sheaf.FirstReference(name))
+	})
+}

@@ -224,6 +224,10 @@ func (s *diagnostics) emptyError(numDropped int64) error {
 	default:
 		e.Msg = fmt.Sprintf("%s matched nothing: %s", s.pattern(), listed)
 	}
+	if s.rule.hasSeveralRoots && numDropped == 0 {
+		e.Hint = "with several inputs, the glob starts above them all: write broadcast = true in those that every task reads whole; or " +
+			e.Hint
+	}
 	return e
 }
 

@@ -15,6 +15,8 @@ import (
 
 // Rule is a job's compiled split.
 type Rule struct {
+	hasSeveralRoots bool // the base is the root only because several inputs are split
+
 	warnOfDirs bool // see WarnOfSkippedDirs
 
 	inputs    []sheaf.Input
@@ -131,7 +133,7 @@ func (r *Rule) setBase(base string) error {
 	case base == "" && len(r.inputs) == 1:
 		base = r.inputs[0].Mount
 	case base == "":
-		base = "/"
+		base, r.hasSeveralRoots = "/", r.onlyInput == everyInput
 	case base[0] != '/':
 		return invalid("split.base_path", fmt.Sprintf("base_path %q is not absolute", base), fmt.Sprintf("write %q", "/"+base))
 	}

@@ -22,6 +22,9 @@ func (s *fileSource) outsideFile(name string) (host string, info fs.FileInfo) {
 	if err != nil || !s.config.allows(host) || s.config.checkExceptions(host) != nil {
 		return "", nil
 	}
+	if s.config.MayFollow != nil && !sheaf.PathWithin(host, s.realPath) && !s.config.MayFollow(s.realPath, host) {
+		return "", nil
+	}
 	info, err = os.Lstat(host)
 	if err != nil || !info.Mode().IsRegular() && (!info.IsDir() || !s.config.FollowDirLinks) {
 		return "", nil

@@ -140,6 +140,8 @@ type Config struct {
 	// FollowLinks has a link to a file outside its source stand for that file, if Files allows it. It is for a node without User, whose
 	// jobs are the caller's own.
 	FollowLinks bool
+	// MayFollow, if set, restricts that. Its arguments have no links.
+	MayFollow func(root, target string) bool
 	// FollowDirLinks extends FollowLinks to directories. It is for the agent of a local pipeline, which has no other nodes.
 	FollowDirLinks bool
 	// Unfollowed has the absolute paths of a local pipeline's results and state. Links that lead into or above them are not followed.

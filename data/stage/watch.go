@@ -148,6 +148,20 @@ func (w *Watch) Close() {
 	w.events = nil
 }
 
+// ProtectDirs makes the directories of a tree of copies read-only. Its files keep their modes, which cp passes on; a [Watch] finds writes.
+func ProtectDirs(dir string) error {
+	err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
+		if err != nil || !d.IsDir() {
+			return err
+		}
+		return os.Chmod(name, 0o555)
+	})
+	if err != nil {
+		return fmt.Errorf("make a broadcast input read-only: %w", err)
+	}
+	return nil
+}
+
 // Protect removes the write permissions from a tree of copies: files get mode 0444, directories and programs 0555.
 func Protect(dir string) error {
 	err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {

@@ -89,6 +89,7 @@ func (s *session) handleCommand(c *driverpb.Command) {
 		}
 		isShared := e.start.GetShare() != ""
 		e.single = !isShared && e.start.GetAwaitBackground() || isShared && e.conf.WritableRoot // only a supervisor waits
+		e.single = e.single || e.start.GetShare() == e.id
 		if e.single {
 			body.Start.Share = e.id
 		}

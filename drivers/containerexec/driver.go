@@ -61,6 +61,8 @@ func parseConfig(data []byte) (*config, error) {
 // Driver starts containers with Apptainer, runc, crun, Docker or Podman.
 type Driver struct {
 	*exec.Driver
+	// Name is that under which it is offered.
+	Name string
 	// CacheDir has the unpacked images; "" is a directory in the state directory. Several processes may share it.
 	CacheDir string
 	// Engine, if set before AllowOCIRuntime, has the images and starts the containers.
@@ -79,7 +81,7 @@ type Driver struct {
 // New returns a driver. It starts nothing.
 func New() *Driver {
 	_ = log.SetLevel("fatal") // containerd's libraries would print errors that they also return, in a local run on the user's terminal
-	d := &Driver{Driver: exec.New(), fetcher: containerd.NewFetcher(), prepared: map[string]*image{}}
+	d := &Driver{Driver: exec.New(), Name: Name, fetcher: containerd.NewFetcher(), prepared: map[string]*image{}}
 	d.Runtime = runtime{d}
 	return d
 }
@@ -114,7 +116,7 @@ func (d *Driver) findProgram() (string, error) {
 func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse, error) {
 	version, err := d.version(ctx)
 	if err != nil {
-		return &driverpb.FingerprintResponse{Name: Name, Reason: err.Error()}, nil //nolint:nilerr // it is the reason
+		return &driverpb.FingerprintResponse{Name: d.Name, Reason: err.Error()}, nil //nolint:nilerr // it is the reason
 	}
 	base, err := d.Driver.Fingerprint(ctx)
 	if err != nil {
@@ -122,9 +124,9 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 	}
 	attrs := map[string]string{"version": strings.TrimPrefix(version, "apptainer version ")}
 	for name, value := range base.GetAttributes() {
-		attrs[strings.Replace(name, "exec", Name, 1)] = value
+		attrs[strings.Replace(name, "exec", d.Name, 1)] = value
 	}
-	return &driverpb.FingerprintResponse{Name: Name, Healthy: true, Attributes: attrs}, nil
+	return &driverpb.FingerprintResponse{Name: d.Name, Healthy: true, Attributes: attrs}, nil
 }
 
 // Prepare gets the image, unpacks it, and returns its digest.

@@ -20,7 +20,7 @@ var (
 // findBashism returns the first construct of a script that needs bash, with its line, or "". Some of them would not fail in another shell,
 // but mean something else.
 func findBashism(file *syntax.File, text string) (found string) {
-	_, err := syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(strings.NewReader(text), "")
+	_, err := syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(depthGuard{strings.NewReader(text)}, "")
 	syntax.Walk(file, func(n syntax.Node) bool {
 		if what := describeBashism(n); what != "" && found == "" {
 			found = fmt.Sprintf("%s in line %d", what, n.Pos().Line())

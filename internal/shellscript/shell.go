@@ -1,8 +1,11 @@
 package shellscript
 
 import (
+	"errors"
+	"io"
 	"path"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -98,7 +101,21 @@ func FindOtherShell(args []string) (Call, bool) {
 
 // Parse reads all scripts as bash does, because sh may be bash.
 func Parse(text string) (*syntax.File, error) {
-	return syntax.NewParser(syntax.KeepComments(true)).Parse(strings.NewReader(text), "")
+	return syntax.NewParser(syntax.KeepComments(true)).Parse(depthGuard{strings.NewReader(text)}, "")
+}
+
+// maxFrames allows scripts that are nested hundreds of levels deep.
+const maxFrames = 10_000
+
+// depthGuard ends a parse whose recursion is so deep that more of it would exhaust the memory. The parser reads a kilobyte at a time.
+type depthGuard struct{ io.Reader }
+
+func (g depthGuard) Read(b []byte) (int, error) {
+	var frame [1]uintptr
+	if runtime.Callers(maxFrames, frame[:]) > 0 {
+		return 0, errors.New("the script is nested too deeply")
+	}
+	return g.Reader.Read(b)
 }
 
 // TakesArgument reports whether a word that is appended to a script becomes an argument of its last command.

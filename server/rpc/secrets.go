@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/sheaf-run/agent/internal/seal"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -22,6 +23,12 @@ var ErrNoKeys = sheaf.Unavailable.New("this server has no key for secrets").With
 // SecretLabel returns the label under which a secret is sealed: a value sealed for one name does not open under
 // another.
 func SecretLabel(namespace, name string) string { return namespace + "\x00" + name }
+
+// SecretName returns the name in a [SecretLabel].
+func SecretName(label string) string {
+	_, name, _ := strings.Cut(label, "\x00")
+	return name
+}
 
 // ReadSecrets returns the secrets of a run to a node that has executions of it.
 func (s *Service) ReadSecrets(ctx context.Context, req *wire.ReadSecretsRequest) (*wire.ReadSecretsResponse, error) {

@@ -74,8 +74,9 @@ export async function send(method, path, { query, body, signal, headers = {} } =
   /** @type {Record<string, string>} */
   const all = { ...headers };
   if (token()) all['X-Sheaf-Token'] = token();
-  if (body !== undefined) all['Content-Type'] = 'application/json';
-  const url = address(path, query), init = { method, headers: all, signal, body: body === undefined ? undefined : JSON.stringify(body) };
+  const isJSON = body !== undefined && !(body instanceof FormData);
+  if (isJSON) all['Content-Type'] = 'application/json';
+  const url = address(path, query), init = { method, headers: all, signal, body: isJSON ? JSON.stringify(body) : /** @type {FormData | undefined} */ (body) };
   const response = await (query?.follow || silentRoutes.test(path) ? fetch(url, init) : fetchWatched(url, init))
     .catch(() => { throw noAnswer(); });
   if (response.ok) return response;

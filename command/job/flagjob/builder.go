@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
@@ -44,8 +45,8 @@ type Builder struct {
 	files fileFlags
 	vars  variableFlags
 
-	dir       *specDir // of the jobspec, if its scripts are searched
-	fileHints []string // about files that the job names, for when it fails
+	dir       *jobfiles.Dir // of the jobspec, if its scripts are searched
+	fileHints []string      // about files that the job names, for when it fails
 }
 
 // Bind adds all flags that define or override a job.
@@ -64,7 +65,7 @@ func (b *Builder) FromFlags() bool { return b.flags.hasDriver() }
 
 // Jobspec returns the path of the jobspec that was loaded, or "" if the job has no regular file.
 func (b *Builder) Jobspec() string {
-	if src := b.flags.jobspec; src != nil && isRegular(src.Name) {
+	if src := b.flags.jobspec; src != nil && jobfiles.IsRegular(src.Name) {
 		return src.Name
 	}
 	return ""
@@ -133,7 +134,7 @@ func isJobspec(args []string) bool {
 	if err != nil || !info.Mode().IsRegular() {
 		return false
 	}
-	return info.Mode()&0o111 == 0 && !isScript(args[0])
+	return info.Mode()&0o111 == 0 && !jobfiles.IsScript(args[0])
 }
 
 // WarnFlags warns about flags that have no effect on the job that Build returned.

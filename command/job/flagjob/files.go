@@ -15,6 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/jobspec"
@@ -69,10 +70,6 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 			return err
 		}
 	}
-	if path := findRelativePath(j); path != "" {
-		b.fileHints = append(b.fileHints, fmt.Sprintf("the rows name %q here, but tasks run in an empty directory; "+
-			"list absolute paths, or use `agent run`, which runs them in this one", path))
-	}
 	b.noteUnsentFiles(j, dir)
 	if name := missingProgram(j); name != "" && b.Local {
 		return exit.Usagef("command %q does not exist: there is neither such a file beside the job nor a program in PATH", name)
@@ -92,7 +89,7 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 func (b *Builder) putFiles(t *sheaf.Task, files []sheaf.JobFile) {
 	for _, file := range files {
 		file = b.dated(t, file)
-		if index := fileIndex(t.Files, file.Path); index >= 0 {
+		if index := jobfiles.Index(t.Files, file.Path); index >= 0 {
 			file.Template = t.Files[index].Template
 			t.Files[index] = file
 			continue
@@ -101,15 +98,10 @@ func (b *Builder) putFiles(t *sheaf.Task, files []sheaf.JobFile) {
 	}
 }
 
-// fileIndex returns the position of the file with a path, or -1.
-func fileIndex(files []sheaf.JobFile, path string) int {
-	return slices.IndexFunc(files, func(f sheaf.JobFile) bool { return f.Path == path })
-}
-
 // dated returns a file as a task gets it. Only shell tasks and those of `agent run FILE` get its modification time, because released
 // agents reject a job that has one.
 func (b *Builder) dated(t *sheaf.Task, f sheaf.JobFile) sheaf.JobFile {
-	if !t.IsShell() && (b.dir == nil || !b.dir.local) {
+	if !t.IsShell() && (b.dir == nil || !b.dir.Local) {
 		f.Modified = time.Time{}
 	}
 	return f
@@ -126,7 +118,7 @@ func attachPath(t *sheaf.Task, dir, p, resultDir string) error {
 	if err != nil || !filepath.IsLocal(taskPath) {
 		taskPath = filepath.Base(p)
 	}
-	files, err := readFiles(p, filepath.ToSlash(taskPath), userfile.FilesUnder(p, resultDir)...)
+	files, err := jobfiles.Read(p, filepath.ToSlash(taskPath), userfile.FilesUnder(p, resultDir)...)
 	if err != nil {
 		return err
 	}
@@ -140,7 +132,7 @@ func attachPath(t *sheaf.Task, dir, p, resultDir string) error {
 
 // addTaskFile adds a file to a task, unless it has that file already. Another file with the same path is an error.
 func addTaskFile(t *sheaf.Task, f sheaf.JobFile) error {
-	index := fileIndex(t.Files, f.Path)
+	index := jobfiles.Index(t.Files, f.Path)
 	switch {
 	case index < 0:
 		t.Files = append(t.Files, f)
@@ -152,20 +144,16 @@ func addTaskFile(t *sheaf.Task, f sheaf.JobFile) error {
 
 // attachNamedFiles adds the files in dir that a job names: those of its file blocks, and relative programs of exec.
 func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
-	for _, t := range jobTasks(j) {
+	for _, t := range j.Tasks() {
 		for i, f := range t.Files {
 			if f.Data != nil || f.Source != "" {
 				continue
 			}
-			files, err := readFiles(filepath.Join(dir, filepath.FromSlash(f.Path)), f.Path)
+			read, err := jobfiles.ReadBlock(dir, f)
 			if err != nil {
-				return exit.Usagef("file %q of the job: %s", f.Path, phrase.WithHint(err))
+				return exit.Usagef("%v", err)
 			}
-			if len(files) != 1 || files[0].Path != f.Path {
-				return exit.Usagef("file %q of the job is a folder: name its files, or add -file %s", f.Path, f.Path)
-			}
-			files[0].Executable, files[0].Template = files[0].Executable || f.Executable, f.Template
-			t.Files[i] = b.dated(t, files[0])
+			t.Files[i] = b.dated(t, read)
 			t.Files[i].Modified = cmp.Or(f.Modified, t.Files[i].Modified)
 		}
 		if t.Driver == "exec" {
@@ -181,7 +169,7 @@ func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
 // command counts, too.
 func findUnsentFiles(j *sheaf.Job, t *sheaf.Task, dir string) (found []string) {
 	const maxNameBytes = 255
-	links := linkNames(j, t)
+	links := jobfiles.LinkNames(j, t)
 	args, _ := t.Config["args"].([]any)
 	for _, a := range args {
 		template, _ := a.(string)
@@ -194,8 +182,8 @@ func findUnsentFiles(j *sheaf.Job, t *sheaf.Task, dir string) (found []string) {
 			if len(name) > maxNameBytes || !filepath.IsLocal(name) {
 				continue
 			}
-			isKnown := slices.Contains(found, name) || fileIndex(t.Files, name) >= 0 || enclosing(links, name) != ""
-			if !isKnown && isRegular(filepath.Join(dir, name)) {
+			isKnown := slices.Contains(found, name) || jobfiles.Index(t.Files, name) >= 0 || jobfiles.Enclosing(links, name) != ""
+			if !isKnown && jobfiles.IsRegular(filepath.Join(dir, name)) {
 				found = append(found, name)
 			}
 		}
@@ -213,7 +201,7 @@ func (b *Builder) noteUnsentFiles(j *sheaf.Job, cwd string) {
 		dir = src.Dir
 	}
 	var remedies []string
-	for _, t := range jobTasks(j) {
+	for _, t := range j.Tasks() {
 		for _, name := range findUnsentFiles(j, t, dir) {
 			remedy := "-file " + phrase.ShellQuote(name)
 			if dir != cwd { // -file would give it another path

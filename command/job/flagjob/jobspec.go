@@ -16,7 +16,9 @@ import (
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -121,15 +123,24 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	return jobs, nil
 }
 
-func hasShell(job *sheaf.Job) bool { return slices.ContainsFunc(jobTasks(job), (*sheaf.Task).IsShell) }
+func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) (*jobfiles.Dir, error) {
+	filter, err := ignore.NewFilter(src.Dir)
+	options := jobfiles.Options{Local: local, ResultDir: b.ResultDir, VarFiles: b.vars.files, LinkEnvironments: b.LinkEnvironments}
+	return jobfiles.NewDir(src, jobs, filter, options), err
+}
+
+// Environments returns the absolute paths of the environments that [Builder.LinkEnvironments] has found.
+func (b *Builder) Environments() []string { return b.dir.Environments() }
+
+func hasShell(job *sheaf.Job) bool { return slices.ContainsFunc(job.Tasks(), (*sheaf.Task).IsShell) }
 
 // readJobFiles adds the files next to a jobspec that its job refers to.
 func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, opts jobspec.Options) error {
 	err := b.attachNamedFiles(job, src.Dir)
-	for _, t := range jobTasks(job) {
+	for _, t := range job.Tasks() {
 		namesFiles := t.IsShell() || (opts.Local && t.Driver == "exec")
 		if err == nil && namesFiles {
-			err = b.attachScriptFiles(job, t, src)
+			err = b.dir.AttachScripts(ctx, job, t, b.Env)
 		}
 	}
 	if err == nil {
@@ -177,4 +188,12 @@ func ReadSource(path string, stdin io.Reader) (jobspec.Source, error) {
 // SetsNamespace reports whether the job comes from a jobspec that sets its namespace.
 func (b *Builder) SetsNamespace() bool {
 	return b.flags.jobspec != nil && jobspec.Sets(*b.flags.jobspec, "namespace")
+}
+
+// Dir returns the directory of the jobspec, or "" if the job comes from flags.
+func (b *Builder) Dir() string {
+	if b.flags.jobspec == nil {
+		return ""
+	}
+	return b.flags.jobspec.Dir
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -17,7 +18,7 @@ import (
 // Missed finds the files next to a jobspec that the tasks of a job have looked for, but that were not sent with it.
 type Missed struct {
 	deps.MissFinder
-	dir   *specDir
+	dir   *jobfiles.Dir
 	job   *sheaf.Job
 	paths map[string]bool
 }
@@ -30,14 +31,14 @@ func (b *Builder) NewMissed(job *sheaf.Job) *Missed {
 		if !m.isBeside(dir) {
 			return nil
 		}
-		return deps.Disk{}.Names(filepath.Join(m.dir.path, dir))
+		return deps.Disk{}.Names(filepath.Join(m.dir.Path, dir))
 	}
 	return m
 }
 
 // isBeside reports whether a path of a trace stands for one below the jobspec's directory.
 func (m *Missed) isBeside(name string) bool {
-	return m.dir != nil && name != "." && filepath.IsLocal(name) && enclosing(m.dir.own, name) == ""
+	return m.dir != nil && name != "." && filepath.IsLocal(name) && !m.dir.IsOwn(name)
 }
 
 // addUnlisted adds a path that a task has not seen in a listing. Where Python lists for modules, only those count, after a failure.
@@ -51,7 +52,7 @@ func (m *Missed) add(name string) {
 	if !m.isBeside(name) {
 		return
 	}
-	info, err := os.Stat(filepath.Join(m.dir.path, name))
+	info, err := os.Stat(filepath.Join(m.dir.Path, name))
 	if err != nil || m.dir.Ignores(name, info.IsDir()) {
 		return
 	}
@@ -73,12 +74,8 @@ func (m *Missed) Paths() []string { return slices.Sorted(maps.Keys(m.paths)) }
 // and what does not fit.
 func (b *Builder) AttachMissed(job *sheaf.Job, names []string) (added []string) {
 	for _, name := range names {
-		isWithheld := enclosing(linkNames(job, &job.Task), name) != "" || b.dir.withholds(name, "*", false)
-		if isWithheld || !isRegular(filepath.Join(b.dir.path, name)) || fileIndex(job.Task.Files, name) >= 0 {
-			continue
-		}
 		before := job.Task.Files
-		attachGlob(&job.Task, b.dir.path, globEscaper.Replace(name), func(string) bool { return false })
+		b.dir.AttachFile(job, name)
 		if len(job.Task.Files) > len(before) && jobspec.CheckLocal(job, nil) == nil { // the files of a reduce count too
 			added = append(added, name)
 		} else {

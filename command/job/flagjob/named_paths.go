@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
@@ -49,10 +50,10 @@ func (b *Builder) checkInputs(jobs []*sheaf.Job, job *sheaf.Job) error {
 		source := upload.LocalPath(in.Source)
 		inResultDir, _ := b.resultOf(jobs, source)
 		_, err := os.Stat(source)
-		for _, writer := range b.dir.jobs {
+		for _, writer := range b.dir.Jobs {
 			for _, out := range writer.Results() {
 				isOutputPath := strings.Contains(filepath.ToSlash(source)+"/", "/"+writer.Name+"/"+out.Name+"/")
-				isMissing := b.dir.local && os.IsNotExist(err)
+				isMissing := b.dir.Local && os.IsNotExist(err)
 				if writer.Name != job.Name && isOutputPath && (writer == inResultDir || isMissing) {
 					return exit.Usagef("job %q cannot read input %q from %q: -o gets the outputs of job %q only at the end\n"+
 						"write source = \"job://%s/%s\"", job.Name, in.Name, source, writer.Name, writer.Name, out.Name)
@@ -69,7 +70,7 @@ func shellOperands(t *sheaf.Task) (words []string) {
 	if !t.IsShell() {
 		return nil
 	}
-	text := homeVariable.Replace(taskArgv(t)[2])
+	text := homeVariable.Replace(jobfiles.Argv(t)[2])
 	file, err := shellscript.Parse(text)
 	if err != nil {
 		return nil
@@ -87,7 +88,7 @@ func shellOperands(t *sheaf.Task) (words []string) {
 			}
 		}
 		for _, w := range operands {
-			if word := path.Clean(wordGlob(text, w.Parts, "", false)); !moved || path.IsAbs(word) {
+			if word := path.Clean(jobfiles.WordGlob(text, w.Parts, "", false)); !moved || path.IsAbs(word) {
 				words = append(words, word)
 			}
 		}
@@ -104,7 +105,7 @@ func (b *Builder) resultOf(jobs []*sheaf.Job, name string) (*sheaf.Job, string) 
 		}
 		hostPath := userfile.ExpandHome(name)
 		if !filepath.IsAbs(hostPath) {
-			hostPath = filepath.Join(b.dir.path, hostPath)
+			hostPath = filepath.Join(b.dir.Path, hostPath)
 		}
 		for _, out := range job.Results() {
 			if _, ok := userfile.RelativePath(filepath.Join(b.ResultDir, job.Name, out.Name), hostPath); ok {
@@ -117,10 +118,10 @@ func (b *Builder) resultOf(jobs []*sheaf.Job, name string) (*sheaf.Job, string) 
 
 // checkEarlierResult returns an error if the shell of a job reads another job's output in -o.
 func (b *Builder) checkEarlierResult(jobs []*sheaf.Job, job *sheaf.Job) error {
-	links := linkNames(job, &job.Task)
+	links := jobfiles.LinkNames(job, &job.Task)
 	for _, name := range shellOperands(&job.Task) {
 		writer, out := b.resultOf(jobs, name)
-		isOwnLink := !path.IsAbs(name) && enclosing(links, name) != ""
+		isOwnLink := !path.IsAbs(name) && jobfiles.Enclosing(links, name) != ""
 		if writer == nil || writer == job || isOwnLink {
 			continue
 		}
@@ -128,9 +129,4 @@ func (b *Builder) checkEarlierResult(jobs []*sheaf.Job, job *sheaf.Job) error {
 			"add input %[3]q { source = \"job://%[3]s/%[4]s\" }, and read the file there", job.Name, name, writer.Name, out)
 	}
 	return nil
-}
-
-func isRegular(name string) bool {
-	info, err := os.Stat(name)
-	return err == nil && info.Mode().IsRegular()
 }

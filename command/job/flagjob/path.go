@@ -9,21 +9,13 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // systemPath is the PATH that the exec driver gives a task without one.
 var systemPath = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
-
-// jobTasks returns the task of a job and that of its reduce.
-func jobTasks(j *sheaf.Job) []*sheaf.Task {
-	if j.Reduce != nil {
-		return []*sheaf.Task{&j.Task, &j.Reduce.Task}
-	}
-	return []*sheaf.Task{&j.Task}
-}
 
 // InheritPath gives the exec tasks of a local run the caller's PATH, so that they and their scripts find the programs that
 // the shell finds. The system's directories follow.
@@ -35,7 +27,7 @@ func InheritPath(j *sheaf.Job) {
 			dirs = append(dirs, dir)
 		}
 	}
-	for _, t := range jobTasks(j) {
+	for _, t := range j.Tasks() {
 		_, set := t.Env["PATH"]
 		if t.Driver != "exec" || set || slices.ContainsFunc(t.Secrets, func(s sheaf.TaskSecret) bool { return s.Env == "PATH" }) {
 			continue
@@ -66,23 +58,10 @@ func (b *Builder) WarnShadowedProgram(t *sheaf.Task) {
 		if err != nil || !os.SameFile(info, other) {
 			continue
 		}
-		if dir == filepath.Dir(found) || !inVirtualEnv(found) { // through a link in an environment, it finds other packages
+		if dir == filepath.Dir(found) || !jobfiles.InVirtualEnv(found) { // through a link in an environment, it finds other packages
 			return
 		}
 	}
 	b.UI.Warnf("%s is %s in your shell, but tasks search only the system's directories\n"+
 		`add -env PATH="$PATH" if the nodes have it there, too`, name, found)
-}
-
-// inVirtualEnv reports whether a program belongs to an environment of Python, conda or npm, and finds that by its own path.
-func inVirtualEnv(program string) bool {
-	info, err := os.Lstat(program)
-	if err != nil {
-		return false
-	}
-	if info.Mode()&os.ModeSymlink == 0 && isScript(program) {
-		return false // a script names its interpreter, so a copy works
-	}
-	root := filepath.Dir(filepath.Dir(program))
-	return filepath.Base(root) == "node_modules" || project.IsEnvironment(root)
 }

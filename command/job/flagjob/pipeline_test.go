@@ -86,7 +86,7 @@ func attach(t *testing.T, b *Builder, dir string, job *sheaf.Job) {
 	src := jobspec.Source{Name: "p.hcl", Dir: dir}
 	var err error
 	if b.dir, err = b.newSpecDir(src, []*sheaf.Job{job}, true); err == nil {
-		err = b.attachScriptFiles(job, &job.Task, src)
+		err = b.dir.AttachScripts(t.Context(), job, &job.Task, b.Env)
 	}
 	if err != nil {
 		t.Fatal(err)

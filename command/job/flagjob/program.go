@@ -3,20 +3,16 @@ package flagjob
 import (
 	"bytes"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
-	"runtime"
-	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/scriptscan"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -28,7 +24,7 @@ func checkCommandNotReplaced(t *sheaf.Task, dir string) error {
 		if !strings.Contains(name, "/") || f.Path != path.Clean(name) {
 			continue
 		}
-		if data, err := readLimited(hostpath.Join(dir, name)); err == nil && !bytes.Equal(data, f.Data) {
+		if data, err := jobfiles.ReadLimited(hostpath.Join(dir, name)); err == nil && !bytes.Equal(data, f.Data) {
 			return exit.Usagef("command %q: -file sends another file as %s\nrename one of them", name, f.Path)
 		}
 	}
@@ -54,20 +50,20 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 		if _, err := exec.LookPath(name); err == nil {
 			return nil
 		}
-		if !isExecutable(hostPath, info) { // the nodes may have a program of this name
+		if !jobfiles.IsExecutable(hostPath, info) { // the nodes may have a program of this name
 			b.fileHints = append(b.fileHints,
 				fmt.Sprintf("the file %s here did not travel with the job, because it is not executable; run: chmod +x %s",
 					name, phrase.ShellQuote(name)))
 			return nil
 		}
 	}
-	if fileIndex(t.Files, taskPath) >= 0 {
+	if jobfiles.Index(t.Files, taskPath) >= 0 {
 		return nil
 	}
-	if !isExecutable(hostPath, info) {
+	if !jobfiles.IsExecutable(hostPath, info) {
 		return exit.Usagef("command %q is not executable\nrun: chmod +x %s", name, phrase.ShellQuote(name))
 	}
-	if inVirtualEnv(hostPath) {
+	if jobfiles.InVirtualEnv(hostPath) {
 		t.Config["command"] = sheaf.EscapeTemplate(filepath.ToSlash(hostPath))
 		b.fileHints = append(b.fileHints, hostPath+" belongs to an environment, which does not travel with the job: "+
 			"each node runs its own file at this path")
@@ -83,7 +79,7 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 		taskPath = path.Base(taskPath)
 		t.Config["command"] = sheaf.EscapeTemplate("./" + taskPath)
 	}
-	files, err := readFiles(hostPath, taskPath)
+	files, err := jobfiles.Read(hostPath, taskPath)
 	if err != nil {
 		return exit.Usagef("command %q: %s", name, phrase.WithHint(err))
 	}
@@ -94,18 +90,8 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 	if err := addTaskFile(t, b.dated(t, files[0])); err != nil {
 		return exit.Usagef("command %q: %v", name, err)
 	}
-	t.Files[fileIndex(t.Files, taskPath)].Executable = true
+	t.Files[jobfiles.Index(t.Files, taskPath)].Executable = true
 	return nil
-}
-
-// isScript reports whether a file that cannot be executed is a script, and not a jobspec. It knows fewer languages than
-// scriptscan, because a job is sent even the secrets and ignored files that such a script names.
-func isScript(name string) bool {
-	magic, err := userfile.ReadFile(name, 2)
-	if err != nil {
-		return false
-	}
-	return string(magic) == "#!" || slices.Contains([]string{".sh", ".bash", ".py", ".pl", ".rb", ".R", ".js"}, filepath.Ext(name))
 }
 
 // missingProgram returns the program of an exec task if this machine does not have it. Inputs may provide programs, too.
@@ -115,7 +101,7 @@ func missingProgram(j *sheaf.Job) string {
 	if err != nil || name == "" || j.Task.Driver != "exec" {
 		return ""
 	}
-	mayComeWithJob := len(j.Inputs) > 0 || fileIndex(j.Task.Files, path.Clean(name)) >= 0
+	mayComeWithJob := len(j.Inputs) > 0 || jobfiles.Index(j.Task.Files, path.Clean(name)) >= 0
 	if mayComeWithJob || j.Task.Env["PATH"] != "" {
 		return ""
 	}
@@ -129,13 +115,4 @@ func missingProgram(j *sheaf.Job) string {
 		}
 	}
 	return name
-}
-
-// isExecutable reports whether a file can be run. On Windows, which has no such mode, its content decides.
-func isExecutable(hostPath string, info fs.FileInfo) bool {
-	if runtime.GOOS != "windows" {
-		return info.Mode()&0o111 != 0
-	}
-	magic, _ := userfile.ReadFile(hostPath, 4) // an unreadable file cannot be run
-	return scriptscan.IsExecutable(magic)
 }

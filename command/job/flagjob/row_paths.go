@@ -2,34 +2,45 @@ package flagjob
 
 import (
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxCheckedRows is the number of rows that are checked for paths.
-const maxCheckedRows = 20
+const maxCheckedRows = 1000
 
-// findRelativePath returns a value in the first rows of a job that names a file in the current directory, where tasks do not run.
-func findRelativePath(j *sheaf.Job) string {
-	if j.Split == nil || j.Split.Rows == nil || j.Task.Config["work_dir"] != nil {
+// WarnRowPaths warns if the rows of a job name a file beside it that its tasks will not find. Such a file is not sent, because a cell could
+// name .env.
+func (b *Builder) WarnRowPaths(j *sheaf.Job) {
+	if name := findRelativePath(j, b.Dir()); name != "" {
+		b.UI.Warnf("the rows of job %q name the file %q, which its tasks will not find: they run in an empty directory\n"+
+			"make the file's folder an input, and write that input's name before the file's", j.Name, name)
+	}
+}
+
+// findRelativePath returns a value in the first rows of a job that names a file in dir, which does not travel with the job.
+func findRelativePath(j *sheaf.Job, dir string) string {
+	if j.Split == nil || j.Split.Rows == nil || j.Task.Config[sheaf.WorkDirArgument] != nil || j.Task.Workspace != nil {
 		return ""
 	}
+	known := jobfiles.LinkNames(j, &j.Task)
 	checked := 0
 	for row := range j.Split.Rows.All() {
 		for _, value := range row {
-			path := filepath.Clean(value)
-			isSent := slices.ContainsFunc(j.Task.Files, func(f sheaf.JobFile) bool { return sheaf.PathWithin("/"+f.Path, "/"+path) })
-			if path == "." || filepath.IsAbs(path) || isSent {
+			name := path.Clean(filepath.ToSlash(value))
+			isSent := slices.ContainsFunc(j.Task.Files, func(f sheaf.JobFile) bool { return sheaf.PathWithin("/"+f.Path, "/"+name) })
+			if name == "." || filepath.IsAbs(value) || isSent || jobfiles.Enclosing(known, name) != "" {
 				continue
 			}
-			if _, err := os.Stat(path); err == nil {
-				return value
+			if info, err := os.Stat(filepath.Join(dir, name)); err == nil && (!info.IsDir() || name != path.Base(name)) {
+				return value // a plain word may be the name of a folder by chance
 			}
 		}
-		checked++
-		if checked == maxCheckedRows {
+		if checked++; checked == maxCheckedRows {
 			break
 		}
 	}

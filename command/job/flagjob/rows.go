@@ -107,10 +107,7 @@ func checkOmitted(job *sheaf.Job, t *rows.Table) error {
 	if t == nil {
 		return nil
 	}
-	return t.CheckUsed(func(column int) bool {
-		name := t.Rows.Columns[column]
-		return sheaf.RefersTo(&job.Task, sheaf.RowReference(name)) || sheaf.RefersTo(&job.Task, sheaf.FirstReference(name))
-	})
+	return t.CheckTask(&job.Task)
 }
 
 // readTable reads a table. name is the file as the user wrote it, and path its location.

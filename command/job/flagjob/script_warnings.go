@@ -8,28 +8,11 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// taskArgv returns the program and arguments of a task, as templates.
-func taskArgv(t *sheaf.Task) (argv []string) {
-	for _, name := range []string{"command", "entrypoint", "args"} {
-		switch v := t.Config[name].(type) {
-		case string:
-			argv = append(argv, v)
-		case []any:
-			for _, x := range v {
-				argv = append(argv, fmt.Sprint(x))
-			}
-		}
-	}
-	if t.Driver == "containerd" && len(argv) > 0 && argv[0] == "-c" { // the image's entrypoint is a shell
-		return append([]string{"sh"}, argv...)
-	}
-	return argv
-}
 
 // plainWord matches values that no shell splits, expands or runs.
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_.,:/+=@%-]+$`)
@@ -97,7 +80,7 @@ func knownValues(job *sheaf.Job, ref string, params map[string]string) iter.Seq[
 
 // scriptWarnings warns about values that become code. displayName returns a reference as the user wrote it.
 func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, displayName func(ref string) string) (warnings []string) {
-	argv := taskArgv(t)
+	argv := jobfiles.Argv(t)
 	for _, s := range scriptscan.FindInline(argv) {
 		code := argv[s.Index]
 		refs, _ := sheaf.TemplateReferences(code) // the job was checked
@@ -140,7 +123,7 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 		warnings = append(warnings, "records does not keep the groups of group_by together: each file is cut by itself, "+
 			"so a task does not get matching pieces\nfor files that belong together, such as paired reads, leave records out")
 	}
-	for _, t := range jobTasks(job) {
+	for _, t := range job.Tasks() {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
 	}
 	b.UI.Warn(warnings...)

@@ -48,6 +48,17 @@ func ChooseEngine(ctx context.Context, ui *output.UI, driver string, images []st
 	return e, nil
 }
 
+// FindEngine returns Docker or Podman if nothing else on this machine can start containers, and otherwise nil.
+func FindEngine(ctx context.Context) *Engine {
+	driver := "apptainer"
+	if schema.CanUseContainerd(ctx) {
+		driver = "containerd"
+	}
+	ignore := func(string) {}
+	e, _, _ := chooseEngine(ctx, driver, nil, engine.Options{CacheDir: localexec.CacheDir("engines"), Progress: ignore, Warn: ignore})
+	return e
+}
+
 // PrepareContainers decides what starts the containers of local jobs. It gives their tasks to the driver apptainer if this user cannot use
 // containerd, or if they need an engine, which it then sets in opts. Jobs may be nil.
 func PrepareContainers(ctx context.Context, ui *output.UI, opts *Options, jobs ...*sheaf.Job) error {

@@ -62,7 +62,11 @@ type Options struct {
 	HasChosenEngine bool
 	// OnlyPlans means that no task will run, so no image is needed.
 	OnlyPlans bool
+	Grants    Grants
 }
+
+// Grants are what the user gives to the jobs.
+type Grants = agent.Grants
 
 // Agent is a running temporary agent.
 type Agent struct {
@@ -191,6 +195,7 @@ func newAgent(job *sheaf.Job, opts Options, serverDir, clientDir string) (*agent
 		ClientDir: clientDir,
 		Shell:     opts.Shell,
 		Engine:    opts.Engine,
+		Grants:    opts.Grants,
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"path/filepath"
 	"slices"
@@ -163,7 +162,7 @@ func (p *Pipeline) printOutcomes(ctx context.Context, conn *connection.Settings,
 		if cause >= 0 {
 			fmt.Fprintf(p.UI.Stderr, "%s did not run: it needs %s\n", job.Name, failed[cause])
 		} else {
-			progress.PrintOutcomeWithReason(p.UI, p.UI.Stderr, s, runArgs, p.explainRerun(ctx, job, s))
+			progress.PrintOutcomeWithReason(p.UI, p.UI.Stderr, s, runArgs, p.ExplainRerun(ctx, job, s))
 		}
 		p.explainFailure(job, s, dir)
 		if s.Status != sheaf.RunSucceeded {
@@ -172,8 +171,8 @@ func (p *Pipeline) printOutcomes(ctx context.Context, conn *connection.Settings,
 	}
 }
 
-// explainRerun returns why the first task of a run that was not reused has run again, or "" if that is not known.
-func (p *Pipeline) explainRerun(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) string {
+// ExplainRerun returns why the first task of a run that was not reused has run again, or "" if that is not known.
+func (p *Pipeline) ExplainRerun(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) string {
 	if !job.Reuse || p.Rerun {
 		return ""
 	}
@@ -207,15 +206,8 @@ func (p *Pipeline) warnLeftFiles(runs []sheaf.RunSummary) {
 	}
 }
 
-// explainFailure adds what the outcome of a failed run does not show: that the results of other jobs are read-only, and that dir still
-// has the outputs of an earlier run.
+// explainFailure adds what the outcome of a failed run does not show: that dir still has the outputs of an earlier run.
 func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string) {
-	isDenied := func(g sheaf.ErrorGroup) bool {
-		return strings.Contains(strings.ToLower(g.Example), fs.ErrPermission.Error())
-	}
-	if readsResults(job) && slices.ContainsFunc(s.Failures, isDenied) {
-		p.UI.Notef("job:// inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
-	}
 	old := filepath.Join(dir, job.Name)
 	if s.Status != sheaf.RunSucceeded && dir != "" && hasOldResults(old) {
 		p.UI.Warnf("%s is out of date: it has the outputs of an earlier run", old)

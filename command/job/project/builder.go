@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -23,7 +24,7 @@ type Builder struct {
 	tree           *Tree
 	partitionPaths map[string]bool                // what the values of single partitions name; no part of the project
 	parents        map[string]bool                // directories that lead to an entry, as they are spelled
-	rules          []*rules                       // of the projects
+	rules          []*ignore.Rules                // of the projects
 	siblings       map[string]map[string][]string // files that do not travel, by directory and by name without extension
 	linked         usage                          // of the directories that links of items lead to
 	journals       []string                       // ignored files with the name of a journal

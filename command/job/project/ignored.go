@@ -9,6 +9,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/internal/userfiles/move"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -55,14 +56,14 @@ func (w *walker) addTrackedPath(p string) error {
 	if err != nil {
 		return nil //nolint:nilerr // the user has deleted it
 	}
-	if info.IsDir() && !hasMarker(w.tree.Local(p), ".git") { // the user has replaced it
+	if info.IsDir() && !ignore.HasMarker(w.tree.Local(p), ".git") { // the user has replaced it
 		return nil
 	}
 	_, known := w.tree.entries[p]
 	if known || w.isExcluded(p) || w.hasExcludedAncestor(p) {
 		return nil
 	}
-	if w.rules.forbids(w.tree.Local(p), info.IsDir()) || w.tree.leadsToSecret(p) {
+	if w.rules.Forbids(w.tree.Local(p), info.IsDir()) || w.tree.leadsToSecret(p) {
 		return nil
 	}
 	return w.addIncluded(p, info)
@@ -75,7 +76,7 @@ func (w *walker) isExcluded(p string) bool {
 
 func (w *walker) hasExcludedAncestor(p string) bool {
 	for dir := path.Dir(p); dir != w.root && !IsAncestor(dir); dir = path.Dir(dir) {
-		if w.isExcluded(dir) || IsToolDir(w.tree.Local(dir)) {
+		if w.isExcluded(dir) || ignore.IsToolDir(w.tree.Local(dir)) {
 			return true
 		}
 	}
@@ -93,7 +94,7 @@ func (w *walker) searchIgnored() {
 		}
 		w.tree.dirs[dir] = true
 		var list []fs.DirEntry
-		if budget > 0 && !w.rules.forbids(w.tree.Local(dir), true) {
+		if budget > 0 && !w.rules.Forbids(w.tree.Local(dir), true) {
 			list, _ = f.ReadDir(budget) // as much as can be read
 		}
 		_ = f.Close() // only read
@@ -119,11 +120,11 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	}
 	switch name := w.tree.Local(p); {
 	case info.IsDir():
-		if !IsToolDir(name) && !isSecret(name, info) {
+		if !ignore.IsToolDir(name) && !ignore.IsSecret(name, info) {
 			w.ignoredDirs = append(w.ignoredDirs, p)
 		}
 	case w.tree.History.hasPath(p), w.tree.History.wasRenamed(p, info):
-		if !w.rules.forbids(name, false) {
+		if !w.rules.Forbids(name, false) {
 			w.results = append(w.results, result{p, info})
 		}
 	}
@@ -138,7 +139,7 @@ func (w *walker) addResults() error {
 		}
 	}
 	limit := usage{maxFiles - len(w.added), maxBytes - w.bytes}
-	if !w.rules.limited {
+	if !w.rules.Limited {
 		limit = usage{math.MaxInt, math.MaxInt64}
 	}
 	for _, p := range fitting(maps.Keys(infos), limit, func(p string, _ usage) usage { return usage{1, infos[p].Size()} }) {

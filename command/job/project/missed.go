@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/subpath"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 )
 
 // maxMissed bounds the paths that are kept. A warning names only a few.
@@ -43,7 +44,7 @@ func (m *Missed) addUnlisted(p string, l deps.Listing, failed bool) {
 	case m.tree.SendsToAll(p):
 	case m.tree.omitted[p] && m.tree.isDir(p) && !m.tree.Sends(p): // such as -o
 	case !l.Python:
-		if !IsToolDir(m.tree.Local(p)) {
+		if !ignore.IsToolDir(m.tree.Local(p)) {
 			m.add(p)
 		}
 	case m.tree.omitted[p]:
@@ -53,7 +54,7 @@ func (m *Missed) addUnlisted(p string, l deps.Listing, failed bool) {
 }
 
 func (m *Missed) isImportable(p string) bool {
-	return deps.IsModule(p) || hasMarker(m.tree.Local(p), "__init__.py")
+	return deps.IsModule(p) || ignore.HasMarker(m.tree.Local(p), "__init__.py")
 }
 
 // add adds a path if the user had it at the submission, and no run has returned it.

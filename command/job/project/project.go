@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -31,11 +32,11 @@ func (b *Builder) AddProject(dir string, limited bool) error {
 		b.tree.outside[p] = true
 	}
 	w := walker{builder: b, tree: b.tree, root: p, layer: Private}
-	if w.rules, err = newRules(b.tree.Local(p), limited); err != nil {
+	if w.rules, err = ignore.NewRules(b.tree.Local(p), limited); err != nil {
 		return sendError(p, err)
 	}
 	b.rules = append(b.rules, w.rules)
-	if hasMarker(w.rules.top, ".git") {
+	if ignore.HasMarker(w.rules.Top, ".git") {
 		w.repositories = []string{p}
 	}
 	if err = w.walk(); err == nil {

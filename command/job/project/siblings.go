@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -57,12 +58,12 @@ func (b *Builder) mayTravelAsSibling(p string) bool {
 	if err != nil || info.Size() > maxPrivateBytes || b.tree.IsStream(info) {
 		return false
 	}
-	return !isSecret(name, info) && !b.isForbidden(p) && CanOpen(name, os.O_RDONLY)
+	return !ignore.IsSecret(name, info) && !b.isForbidden(p) && CanOpen(name, os.O_RDONLY)
 }
 
 // isForbidden reports whether the .sheafignore of any project excludes a file.
 func (b *Builder) isForbidden(p string) bool {
-	return slices.ContainsFunc(b.rules, func(r *rules) bool { return r.forbids(b.tree.Local(p), false) })
+	return slices.ContainsFunc(b.rules, func(r *ignore.Rules) bool { return r.Forbids(b.tree.Local(p), false) })
 }
 
 // addIgnoredJournals adds the ignored journals of the databases that all tasks get.

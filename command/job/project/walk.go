@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/internal/userfiles/move"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -22,7 +23,7 @@ type walker struct {
 	root    string
 	layer   Layer
 	// rules is nil unless the directory is a project. Anything else travels whole, with the targets of its links, but without secrets.
-	rules *rules
+	rules *ignore.Rules
 
 	added     []string
 	bytes     int64
@@ -83,7 +84,7 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 			w.bytes += info.Size()
 		}
 	}
-	if w.isProject() && w.rules.limited && len(w.added) > maxCountedFiles {
+	if w.isProject() && w.rules.Limited && len(w.added) > maxCountedFiles {
 		return errTooMany
 	}
 	if !info.IsDir() || slices.ContainsFunc(w.ancestors, func(a fs.FileInfo) bool { return os.SameFile(a, info) }) {
@@ -93,12 +94,12 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 	defer func() { w.ancestors = w.ancestors[:len(w.ancestors)-1] }()
 	list, err := os.ReadDir(w.tree.Local(p))
 	if err == nil && w.isProject() {
-		err = w.rules.load(w.tree.Local(p))
+		err = w.rules.Load(w.tree.Local(p))
 	}
 	if err != nil {
 		return sendError(p, err)
 	}
-	if w.isProject() && p != w.root && w.rules.matchers[w.tree.Local(p)] != nil {
+	if w.isProject() && p != w.root && w.rules.IsRepository(w.tree.Local(p)) {
 		w.repositories = append(w.repositories, p)
 	}
 	for _, e := range list {
@@ -126,7 +127,7 @@ func (w *walker) addChild(p string, e fs.DirEntry) error {
 		return sendError(p, err)
 	}
 	if w.isProject() && !IsAncestor(p) {
-		if w.rules.excludes(w.tree.Local(p), info) {
+		if w.rules.Excludes(w.tree.Local(p), info) {
 			w.noteIgnored(p, info)
 			return nil
 		}
@@ -165,7 +166,7 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 			w.tree.realDirs[p] = p
 		}
 	}
-	if isSecret(w.tree.Local(p), info) {
+	if ignore.IsSecret(w.tree.Local(p), info) {
 		return nil
 	}
 	return w.add(p, info, isLink && info.Mode()&fs.ModeSymlink == 0)
@@ -201,7 +202,7 @@ func (w *walker) resolve(p string, link fs.FileInfo) fs.FileInfo {
 	inside, _ := filepath.Rel(w.tree.Local(w.root), target) // likewise
 	info, err := netfs.Stat(name)
 	switch {
-	case err != nil, isSecret(target, info):
+	case err != nil, ignore.IsSecret(target, info):
 	case filepath.IsLocal(inside) && dir == filepath.Dir(name):
 		return link
 	case filepath.IsLocal(inside), !w.isProject():

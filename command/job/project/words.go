@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 )
 
 // systemDirs have the files that every node has of its own.
@@ -42,7 +44,7 @@ func (b *Builder) find(word, glob string) (paths []string, err error) {
 		case b.tree.inEnvironment(p):
 			b.environments.Add(p)
 		case b.tree.leadsToSecret(p):
-		case !info.IsDir() || !IsToolDir(b.tree.Local(p)):
+		case !info.IsDir() || !ignore.IsToolDir(b.tree.Local(p)):
 			paths = append(paths, p)
 		}
 	}
@@ -86,7 +88,7 @@ func (d Dir) inEnvironment(p string) bool {
 	if name := path.Base(path.Dir(p)); name != "bin" && name != "Scripts" {
 		return false
 	}
-	return IsEnvironment(d.Local(path.Dir(path.Dir(p))))
+	return ignore.IsEnvironment(d.Local(path.Dir(path.Dir(p))))
 }
 
 // maxSharedValues limits the files that ShareValues adds to the copy of each slot.

@@ -29,6 +29,8 @@ const (
 
 // Keeper sends uploads, and sends their packs again when the nodes that store them are lost. Its methods may be called concurrently.
 type Keeper struct {
+	ProjectDir string // as in Tree; set it before the first upload
+
 	client *api.Client
 	ui     *output.UI
 	stop   context.CancelFunc
@@ -82,12 +84,14 @@ func (k *Keeper) ResolvePrograms(ctx context.Context, job *sheaf.Job, progress f
 }
 
 func (k *Keeper) send(ctx context.Context, client *api.Client, tree Tree, onProgress func(Progress)) (Result, error) {
+	tree.ProjectDir = k.ProjectDir
 	s := newSender(client, tree, onProgress)
 	result, err := s.send(ctx, tree)
 	if err != nil {
 		s.cache.close()
 		return result, err
 	}
+	result.NoteLinks(k.ui, tree.Root)
 	u := &keptUpload{sender: s}
 	u.req, u.sources = listPacks(s.groups)
 	u.gone = make([]bool, len(u.sources))

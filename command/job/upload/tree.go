@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/schemes"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -23,6 +24,9 @@ type Tree struct {
 	Root    string // a directory, or one file
 	Files   []File // in any order; nil means all of Root
 	NoTimes bool   // leave out modification times, so that the URL depends only on names and contents
+	// ProjectDir is that of the jobspec, or "" for the working directory. Without Files, a link to a file outside of Root is sent as that
+	// file, unless [ignore.CheckLink] objects.
+	ProjectDir string
 }
 
 // File is a file, link or directory to upload. A link whose target is a file outside the list is sent as that file.
@@ -47,6 +51,8 @@ type origin struct {
 	link  bool
 	// Links below it must stay within base, a local directory without links, whose path in the upload is baseName.
 	base, baseName string
+	// follow, if set, gets the file of each link that leaves base, and returns why it must not be sent.
+	follow func(target string) (problem string)
 }
 
 // key returns the path by which the origin is sorted.
@@ -94,8 +100,8 @@ func (list origins) hasBelow(dir string) bool {
 	return i < len(list) && strings.HasPrefix(list[i].key(), dir+"/")
 }
 
-// origins checks the tree's list and sorts it.
-func (t Tree) origins() (origins, error) {
+// origins checks the tree's list and sorts it. noteTarget will get the files outside of the root that links lead to.
+func (t Tree) origins(noteTarget func(string)) (origins, error) {
 	root, err := realPath(cmp.Or(t.Root, "."))
 	if err != nil {
 		return nil, err
@@ -103,7 +109,11 @@ func (t Tree) origins() (origins, error) {
 	files := t.Files
 	if files == nil {
 		if info, err := os.Stat(root); err == nil && info.IsDir() {
-			return origins{{local: root, dir: true, base: root}}, nil
+			follow := func(target string) string {
+				noteTarget(target)
+				return ignore.CheckLink(root, target, t.ProjectDir)
+			}
+			return origins{{local: root, dir: true, base: root, follow: follow}}, nil
 		}
 		files = []File{{Path: filepath.Base(t.Root), From: root}}
 	}
@@ -263,7 +273,13 @@ func (list origins) linkTarget(o *origin, name string) (target, problem string, 
 	}
 	rel, err := filepath.Rel(o.base, resolved)
 	if err != nil || !filepath.IsLocal(rel) {
-		return "", fmt.Sprintf("is a link to %q, outside the directory", target), nil
+		if info, err := os.Stat(local); err != nil || !info.Mode().IsRegular() || o.follow == nil {
+			return "", fmt.Sprintf("is a link to %q, outside the directory", target), nil
+		}
+		if problem = o.follow(resolved); problem != "" {
+			problem = fmt.Sprintf("is a link to %q, which is %s", target, problem)
+		}
+		return "", problem, nil
 	}
 	to := path.Join(o.baseName, filepath.ToSlash(rel))
 	info, err := os.Stat(local)

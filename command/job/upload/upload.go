@@ -13,14 +13,19 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"maps"
 	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/pack"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -50,6 +55,8 @@ type Result struct {
 	Bytes     int64  `json:"bytes"`
 	SentPacks int    `json:"sent_packs"`
 	SentBytes int64  `json:"sent_bytes"`
+	// LinkedDirs has the directories outside the tree from which links have brought files.
+	LinkedDirs []string `json:"linked_dirs,omitempty"`
 }
 
 // sender is one call of Send.
@@ -66,6 +73,7 @@ type sender struct {
 	onProgress func(Progress)
 	progress   Progress
 	sentPacks  int
+	linkedDirs map[string]bool
 }
 
 // Send uploads a tree to the client's namespace. onProgress may be nil; its calls do not overlap.
@@ -85,7 +93,8 @@ func (s *sender) send(ctx context.Context, tree Tree) (Result, error) {
 		changed, ok := errors.AsType[*changedError](err)
 		if !ok {
 			p := s.progress
-			return Result{URL: url, Files: p.Files, Bytes: p.Bytes, SentPacks: s.sentPacks, SentBytes: p.Sent}, err
+			return Result{URL: url, Files: p.Files, Bytes: p.Bytes, SentPacks: s.sentPacks, SentBytes: p.Sent,
+				LinkedDirs: slices.Sorted(maps.Keys(s.linkedDirs))}, err
 		}
 		if reads == maxReads {
 			return Result{}, sheaf.Conflict.Errorf("cannot upload: %v, %d times", changed, reads).WithField("upload").
@@ -96,13 +105,31 @@ func (s *sender) send(ctx context.Context, tree Tree) (Result, error) {
 
 func (s *sender) attempt(ctx context.Context, tree Tree) (url string, err error) {
 	s.progress.Files, s.progress.Bytes, s.progress.ToSend = 0, 0, 0
-	if s.origins, err = tree.origins(); err != nil {
+	s.linkedDirs = map[string]bool{}
+	if s.origins, err = tree.origins(s.noteLinked); err != nil {
 		return "", err
 	}
 	if s.groups, err = s.scan(ctx); err != nil {
 		return "", err
 	}
 	return s.transfer(ctx, s.groups)
+}
+
+func (s *sender) noteLinked(target string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.linkedDirs[filepath.Dir(target)] = true
+}
+
+// NoteLinks tells the user where the files behind links have come from.
+func (r Result) NoteLinks(ui *output.UI, root string) {
+	var dirs phrase.Examples
+	for _, dir := range r.LinkedDirs {
+		dirs.Add(dir)
+	}
+	if len(r.LinkedDirs) > 0 {
+		ui.Notef("links in %s have brought files from %s", phrase.Escape(root), dirs)
+	}
 }
 
 func (s *sender) report(change func(*Progress)) {

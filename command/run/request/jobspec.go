@@ -14,23 +14,27 @@ import (
 
 var (
 	// jobspecFlags apply only to `agent run FILE`.
-	jobspecFlags = []string{"only", "var", "var-file", "param"}
+	jobspecFlags = []string{"only", "var", "var-file", "param", "secret"}
 	// sharedFlags apply to a jobspec and to a command. A jobspec always resumes.
 	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "rerun", "json", "t", "q", "ui", "env", "detach", "via"}
 )
 
 // Jobspec selects the jobs of a file.
 type Jobspec struct {
-	File string // "" for a command
-	Only []string
+	File          string // "" for a command
+	Only, Secrets []string
 }
 
 func (f *Jobspec) bind(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Only, "only", nil, "with a jobspec: run this `JOB` and those that it needs")
+	flags.StringArrayVar(&f.Secrets, "secret", nil, "with a jobspec: give a temporary cluster the secret `NAME=FILE`; may be repeated")
 }
 
 // check rejects the flags that apply only to a command.
 func (f *Jobspec) check(c *cobra.Command, targetFlags []string) (err error) {
+	if c.Flags().Changed("secret") && c.Flags().Changed("via") {
+		return exit.Usagef("-secret cannot be combined with -via, which would copy its file\nlog in, and run the command there")
+	}
 	if c.Flags().Changed("portable") {
 		return exit.Usagef("-portable does not work with a jobspec, whose state has secrets and jobs that run\n" +
 			"write the pipeline as a script: see docs/scripts.md")

@@ -107,6 +107,7 @@ func (s *supplier) supply(ctx context.Context, a *localagent.Agent, jobs []*shea
 		launch.Tokens(a.Client, api.JoinTokenRequest{Pool: pool.Name, TTL: sheaf.Duration(24 * time.Hour), Servers: addresses}))
 	node.Config = fmt.Sprintf(inPlaceConfig, strings.Join(template.Drivers, `", "`))
 	node.Template, node.Args = template, append(node.Args, "-in-place", "-server-timeout", "45s")
+	node.Args = append(node.Args, s.settings.RuntimeArgs(jobs)...)
 	if !s.settings.InheritsVariables {
 		node.Args = append(node.Args, "-isolate")
 	}

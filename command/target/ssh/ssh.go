@@ -81,10 +81,11 @@ type supplier struct {
 	node   launch.Node
 }
 
-func (s *supplier) supply(ctx context.Context, a *localagent.Agent, _ []*sheaf.Job, ready func()) error {
+func (s *supplier) supply(ctx context.Context, a *localagent.Agent, jobs []*sheaf.Job, ready func()) error {
 	s.client, s.connector.Serve = a.Client, a.ServePipe
 	s.node = launch.Node{Args: []string{"-grace", "0s", "-user-sources"},
 		Token: launch.Tokens(a.Client, api.JoinTokenRequest{Pool: "ssh", TTL: sheaf.Duration(tokenTTL)})}
+	s.node.Args = append(s.node.Args, s.settings.RuntimeArgs(jobs)...)
 	if s.hostCache != "" {
 		s.node.Args = append(s.node.Args, "-host-cache="+s.hostCache)
 	}

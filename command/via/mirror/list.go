@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -31,7 +31,7 @@ type Scan struct {
 
 // ListOwn lists the user's directory, and reads its rules. with are the paths of -with. The files of redirects count as absent.
 func ListOwn(root string, with []string, redirects []fs.FileInfo) (*Scan, error) {
-	ignores, err := project.InheritedIgnores(root)
+	ignores, err := ignore.InheritedList(root)
 	if err != nil {
 		return nil, listError("", err)
 	}
@@ -125,7 +125,7 @@ func (s *Scan) HideKeys(recorded func(p string) Stat) {
 	}
 	isKey := make([]bool, len(paths))
 	inParallel(len(paths), func(i int) {
-		isKey[i] = project.IsPrivateKey(filepath.Join(s.root, paths[i]), s.Listing[paths[i]].Size)
+		isKey[i] = ignore.IsPrivateKey(filepath.Join(s.root, paths[i]), s.Listing[paths[i]].Size)
 	})
 	for i, p := range paths {
 		if isKey[i] {

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -26,7 +26,7 @@ const (
 
 // Rules are those of the user's machine. Both sides apply them.
 type Rules struct {
-	Ignores *project.Ignores
+	Ignores *ignore.List
 	With    []string
 }
 
@@ -36,7 +36,7 @@ func (r Rules) Returns(root, p string) bool { return newClassifier(root, r).clas
 // classifier applies rules to the paths of one side.
 type classifier struct {
 	root    string
-	ignores *project.Ignores
+	ignores *ignore.List
 	with    map[string]bool // false for the directories above such paths
 	dirs    map[string]Class
 }
@@ -44,7 +44,7 @@ type classifier struct {
 func newClassifier(root string, rules Rules) *classifier {
 	c := &classifier{root: root, ignores: rules.Ignores, with: map[string]bool{}, dirs: map[string]Class{"": Travels}}
 	if c.ignores == nil {
-		c.ignores = new(project.Ignores)
+		c.ignores = new(ignore.List)
 	}
 	for _, p := range rules.With {
 		for dir := parent(p); dir != "" && !c.with[dir]; dir = parent(dir) {
@@ -77,12 +77,12 @@ func (c *classifier) classify(p string, isDir bool) Class {
 		return OnlyFetched
 	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix) && name != workdir.StateDir:
 		return Stays
-	case project.HasToolName(name), project.HasSecretName(name), isDir && project.IsToolDir(filepath.Join(c.root, p)):
+	case ignore.HasToolName(name), ignore.HasSecretName(name), isDir && ignore.IsToolDir(filepath.Join(c.root, p)):
 		if !leadsToWith {
 			return Stays
 		}
 		return OnlySent
-	case above == OnlyFetched && name != project.OwnIgnoreFile && !c.ignores.Matches(p, isDir):
+	case above == OnlyFetched && name != ignore.OwnFile && !c.ignores.Matches(p, isDir):
 		return OnlyFetched
 	case above == OnlyFetched:
 		return Stays
@@ -91,7 +91,7 @@ func (c *classifier) classify(p string, isDir bool) Class {
 			return Stays
 		}
 		return OnlySent
-	case name == project.OwnIgnoreFile:
+	case name == ignore.OwnFile:
 		return OnlySent
 	case !isDir && !leadsToWith && deps.IsNoise(path.Base(p)):
 		return OnlyFetched

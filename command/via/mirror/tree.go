@@ -14,7 +14,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/job/project"
+	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/internal/userfiles/move"
 )
 
@@ -125,7 +125,7 @@ func (t *Tree) clear(p string, expected Stat, kind Kind) error {
 // removeCaches empties a directory that has nothing but caches. They do not travel, so nobody else would remove them.
 func removeCaches(dir string) {
 	entries, _ := os.ReadDir(dir) // the removal of dir reports errors
-	isOther := func(e fs.DirEntry) bool { return !e.IsDir() || !project.IsCacheDir(filepath.Join(dir, e.Name())) }
+	isOther := func(e fs.DirEntry) bool { return !e.IsDir() || !ignore.IsCacheDir(filepath.Join(dir, e.Name())) }
 	if !slices.ContainsFunc(entries, isOther) {
 		for _, e := range entries {
 			_ = os.RemoveAll(filepath.Join(dir, e.Name()))

@@ -29,7 +29,9 @@ const example = `job "hello" {
 export function view({ root, signal }) {
   const text = h('textarea', { spellcheck: 'false', autocapitalize: 'off', wrap: 'off', 'aria-label': 'Jobspec', rows: 20 });
   const gutter = h('div', { class: 'gutter', 'aria-hidden': 'true' }), output = h('div', { 'aria-live': 'polite' });
-  root.append(h('h1', {}, 'New run'), h('div', { class: 'editor' }, gutter, text), h('p', { class: 'actions' },
+  const picker = h('input', { type: 'file', multiple: true });
+  root.append(h('h1', {}, 'New run'), h('div', { class: 'editor' }, gutter, text),
+    h('p', {}, h('label', {}, 'Scripts and other files that the job names ', picker)), h('p', { class: 'actions' },
     h('button', { onclick: () => check(false) }, 'Check and plan'), h('button', { class: 'main', onclick: () => check(true), ...requireCapability('submit-jobs') }, 'Run…')), output);
 
   /** @param {number[]} errorLines The lines with errors. */
@@ -61,14 +63,15 @@ export function view({ root, signal }) {
   async function check(andRun) {
     checking.abort();
     checking = new AbortController();
-    const pollSignal = AbortSignal.any([signal, checking.signal]), hcl = text.value;
+    const pollSignal = AbortSignal.any([signal, checking.signal]), hcl = text.value, files = [...picker.files ?? []];
     show(output, h('p', { class: 'quiet' }, 'Planning…'));
     try {
-      const job = await (await send('POST', '/jobs/parse', { body: { hcl }, signal: pollSignal })).json();
+      const job = await (await send('POST', '/jobs/parse', { body: { hcl, has_files: files.length > 0 || undefined }, signal: pollSignal })).json();
       if (job.namespace === 'default' && !['', '*'].includes(setting('namespace'))) job.namespace = setting('namespace');
-      const plan = await describePlan(job, pollSignal);
+      if (files.length > 0 && (job.periodic || job.trigger)) throw new Error('A standing job cannot get files here: submit it with agent job run.');
+      const plan = await describePlan(withEmptyFiles(job), pollSignal);
       show(output, !andRun && plan);
-      if (andRun) submit(job, hcl, plan);
+      if (andRun) submit(job, hcl, files, plan);
     } catch (problem) {
       if (pollSignal.aborted) return;
       show(output, problemText(problem));
@@ -78,10 +81,26 @@ export function view({ root, signal }) {
   onKeys('e', 'edit the jobspec', () => text.focus(), signal);
 }
 
+/** Lets the plan accept the file blocks whose content comes with the form. @param {any} job */
+function withEmptyFiles(job) {
+  for (const file of [...job.task.files ?? [], ...job.reduce?.task.files ?? []]) if (!file.source) file.data ??= '';
+  return job;
+}
+
+/** @param {string} id @param {string} hcl @param {File[]} files */
+function toForm(id, hcl, files) {
+  const form = new FormData();
+  form.append('id', id);
+  form.append('jobspec', new Blob([hcl]), 'jobspec'); // a text field would get other line ends
+  for (const file of files) form.append('file', file);
+  return form;
+}
+
 /** Describes a run of a job. @param {any} job @param {AbortSignal} signal */
 async function describePlan(job, signal) {
   const isStanding = job.periodic || job.trigger, warning = (/** @type {string} */ text) => h('p', { class: 'note warning' }, text);
   const intro = isStanding && h('p', {}, `The cluster would keep ${job.name}, in place of any standing job of that name.`);
+  if (job.split?.rows && !job.split.rows.columns?.length) return h('p', {}, `Each row of ${job.split.rows.file} would run.`);
   try {
     const plan = await (await send('POST', '/jobs/plan', { body: job, signal })).json();
     let total;
@@ -100,8 +119,8 @@ async function describePlan(job, signal) {
   }
 }
 
-/** @param {any} job @param {string} hcl @param {import('../element.js').Child} plan */
-function submit(job, hcl, plan) {
+/** @param {any} job @param {string} hcl @param {File[]} files @param {import('../element.js').Child} plan */
+function submit(job, hcl, files, plan) {
   const isStanding = job.periodic || job.trigger, namespace = job.namespace === 'default' ? '' : job.namespace;
   // The ID makes the request idempotent, so a retry after a lost response creates no second run.
   const id = job.name.slice(0, 48) + '-' + [...crypto.getRandomValues(new Uint8Array(8))].map((b) => (b % 32).toString(32)).join('');
@@ -109,7 +128,8 @@ function submit(job, hcl, plan) {
     title: `Run ${job.name}`, verb: 'Run', impact: plan, done: isStanding ? `The cluster keeps ${job.name} now` : 'Submitted ' + id,
     command: () => `printf %s ${shellQuote(hcl)} | ${command('job run', ['-'])}`,
     run: async () => {
-      await send('PUT', isStanding ? '/standing' : '/jobs', { body: isStanding ? { job } : { id, job } });
+      if (files.length > 0) await send('PUT', '/jobs', { query: { namespace: job.namespace }, body: toForm(id, hcl, files) });
+      else await send('PUT', isStanding ? '/standing' : '/jobs', { body: isStanding ? { job } : { id, job } });
       sessionStorage.removeItem(draftKey);
       navigate(href(isStanding ? '/' : '/run/' + id, { namespace }));
     },

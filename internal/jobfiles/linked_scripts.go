@@ -1,4 +1,4 @@
-package flagjob
+package jobfiles
 
 import (
 	"os"

@@ -1,4 +1,4 @@
-package project
+package ignore
 
 import (
 	"path/filepath"

@@ -1,4 +1,4 @@
-package flagjob
+package jobfiles
 
 import (
 	"errors"
@@ -10,15 +10,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/toolpath"
 	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// readFiles reads a file, or all files of a directory, that the task will find at taskPath. It follows symbolic links. It leaves out the
+// Read reads a file, or all files of a directory, that the task will find at taskPath. It follows symbolic links. It leaves out the
 // files in skip, which is sorted.
-func readFiles(hostPath, taskPath string, skip ...string) ([]sheaf.JobFile, error) {
+func Read(hostPath, taskPath string, skip ...string) ([]sheaf.JobFile, error) {
 	r := &fileReader{skip: skip}
 	info, err := os.Stat(hostPath)
 	if err != nil {
@@ -32,7 +33,7 @@ func readFiles(hostPath, taskPath string, skip ...string) ([]sheaf.JobFile, erro
 	}
 	files := make([]sheaf.JobFile, len(r.sizes))
 	for i, s := range r.sizes {
-		data, err := readLimited(r.hostPaths[i])
+		data, err := ReadLimited(r.hostPaths[i])
 		if err != nil {
 			return nil, trimPathError(err)
 		}
@@ -62,7 +63,7 @@ func (r *fileReader) walk(hostPath, taskPath string, info fs.FileInfo) error {
 		}
 		r.sizes = append(r.sizes, jobspec.FileSize{Path: taskPath, Bytes: info.Size()})
 		r.hostPaths = append(r.hostPaths, hostPath)
-		r.executable = append(r.executable, isExecutable(hostPath, info))
+		r.executable = append(r.executable, IsExecutable(hostPath, info))
 		r.modified = append(r.modified, time.Unix(0, info.ModTime().UnixNano()).UTC()) // within the years that JSON has
 		return nil
 	case !info.IsDir():
@@ -98,8 +99,8 @@ func (r *fileReader) walk(hostPath, taskPath string, info fs.FileInfo) error {
 	return nil
 }
 
-// readLimited reads a file that may have grown since it was found.
-func readLimited(hostPath string) ([]byte, error) {
+// ReadLimited reads a file that may have grown since it was found.
+func ReadLimited(hostPath string) ([]byte, error) {
 	data, err := userfile.ReadFile(hostPath, sheaf.MaxTaskFileBytes+1)
 	if err == nil && len(data) > sheaf.MaxTaskFileBytes {
 		err = fmt.Errorf("%s is being written to", hostPath)
@@ -113,4 +114,22 @@ func trimPathError(err error) error {
 		return fmt.Errorf("%s: %w", e.Path, e.Err)
 	}
 	return err
+}
+
+func fileError(name string, err error) error {
+	return sheaf.Invalid.Errorf("file %q of the job: %s", name, phrase.WithHint(err))
+}
+
+// ReadBlock returns a file block without content, with that of the file in dir.
+func ReadBlock(dir string, block sheaf.JobFile) (sheaf.JobFile, error) {
+	files, err := Read(filepath.Join(dir, filepath.FromSlash(block.Path)), block.Path)
+	if err != nil {
+		return block, fileError(block.Path, err)
+	}
+	if len(files) != 1 || files[0].Path != block.Path {
+		return block, sheaf.Invalid.Errorf("file %q of the job is a folder: name its files, or add -file %s", block.Path, block.Path)
+	}
+	f := files[0]
+	f.Executable, f.Template = f.Executable || block.Executable, block.Template
+	return f, nil
 }

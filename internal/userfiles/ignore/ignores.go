@@ -1,4 +1,4 @@
-package project
+package ignore
 
 import (
 	"errors"
@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/data/dialect"
 )
 
-// IgnoreFile is the content of an ignore file in a directory, which is relative to the top of the rules.
-type IgnoreFile struct {
+// File is the content of an ignore file in a directory, which is relative to the top of the rules.
+type File struct {
 	Data []byte
 	Dir  string
 }
@@ -30,36 +30,36 @@ func readIgnoreFile(name string) ([]byte, error) {
 	return dialect.ToUTF8(data), nil
 }
 
-// Ignores are the .sheafignore files of a directory, as a value that another machine can apply to its copy. Paths are slash-separated and
+// List has the .sheafignore files of a directory, as a value that another machine can apply to its copy. Paths are slash-separated and
 // relative to that directory.
-type Ignores struct {
+type List struct {
 	Base  string // the directory, relative to the top of its repository
-	Files []IgnoreFile
+	Files []File
 
 	matcher *gitignore.Matcher
 	added   int // how many of Files the matcher has
 }
 
-// InheritedIgnores returns the files that an absolute directory inherits from its repository.
-func InheritedIgnores(dir string) (*Ignores, error) {
-	r, err := newRules(dir, false)
+// InheritedList returns the files that an absolute directory inherits from its repository.
+func InheritedList(dir string) (*List, error) {
+	r, err := NewRules(dir, false)
 	if err != nil {
 		return nil, err
 	}
-	return &Ignores{Base: r.relative(dir), Files: r.ownFiles}, nil
+	return &List{Base: r.relative(dir), Files: r.ownFiles}, nil
 }
 
 // Load adds the file of the directory p, whose name on this machine is dir.
-func (i *Ignores) Load(dir, p string) error {
-	data, err := readIgnoreFile(filepath.Join(dir, OwnIgnoreFile))
+func (i *List) Load(dir, p string) error {
+	data, err := readIgnoreFile(filepath.Join(dir, OwnFile))
 	if data != nil {
-		i.Files = append(i.Files, IgnoreFile{data, path.Join("/", i.Base, p)[1:]})
+		i.Files = append(i.Files, File{data, path.Join("/", i.Base, p)[1:]})
 	}
 	return err
 }
 
 // Matches reports whether a pattern excludes a path.
-func (i *Ignores) Matches(p string, isDir bool) bool {
+func (i *List) Matches(p string, isDir bool) bool {
 	if len(i.Files) == 0 {
 		return false
 	}

@@ -1,4 +1,5 @@
-package project
+// Package ignore knows which of a user's files stay on their machine: secrets, the directories of tools, and what ignore files list.
+package ignore
 
 import (
 	"io/fs"
@@ -13,29 +14,29 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// OwnIgnoreFile lists the paths that never travel.
-const OwnIgnoreFile = ".sheafignore"
+// OwnFile lists the paths that never travel.
+const OwnFile = ".sheafignore"
 
-var ignoreFiles = []string{".gitignore", OwnIgnoreFile} // the later one overrides
+var ignoreFiles = []string{".gitignore", OwnFile} // the later one overrides
 
-// rules are the ignore files that apply to a project.
-type rules struct {
+// Rules are the ignore files that apply to a project.
+type Rules struct {
 	matchers map[string]*gitignore.Matcher // of top, and of each repository below it
 	own      *gitignore.Matcher            // only .sheafignore
-	ownFiles []IgnoreFile                  // the files that own has
-	top      string                        // the patterns are relative to it
-	limited  bool
+	ownFiles []File                        // the files that own has
+	Top      string                        // the patterns are relative to it
+	Limited  bool                          // the caller bounds the number of files
 }
 
-func emptyRules(top string, limited bool) *rules {
-	return &rules{matchers: map[string]*gitignore.Matcher{top: gitignore.New("")}, own: gitignore.New(""), top: top, limited: limited}
+func emptyRules(top string, limited bool) *Rules {
+	return &Rules{matchers: map[string]*gitignore.Matcher{top: gitignore.New("")}, own: gitignore.New(""), Top: top, Limited: limited}
 }
 
-// newRules returns the rules that a directory inherits from its repository. One that is ignored as a whole inherits none.
-func newRules(dir string, limited bool) (*rules, error) {
+// NewRules returns the rules that a directory inherits from its repository. One that is ignored as a whole inherits none.
+func NewRules(dir string, limited bool) (*Rules, error) {
 	top := dir
 	var ancestors []string
-	for !hasMarker(top, ".git") {
+	for !HasMarker(top, ".git") {
 		if filepath.Dir(top) == top {
 			return emptyRules(dir, limited), nil
 		}
@@ -44,7 +45,7 @@ func newRules(dir string, limited bool) (*rules, error) {
 	}
 	r := emptyRules(top, limited)
 	for _, ancestor := range slices.Backward(ancestors) {
-		if err := r.load(ancestor); err != nil {
+		if err := r.Load(ancestor); err != nil {
 			return nil, err
 		}
 	}
@@ -54,13 +55,13 @@ func newRules(dir string, limited bool) (*rules, error) {
 	return r, nil
 }
 
-func (r *rules) relative(name string) string {
-	return strings.TrimPrefix(filepath.ToSlash(name[len(r.top):]), "/")
+func (r *Rules) relative(name string) string {
+	return strings.TrimPrefix(filepath.ToSlash(name[len(r.Top):]), "/")
 }
 
-// load reads the ignore files of a directory.
-func (r *rules) load(dir string) error {
-	if hasMarker(dir, ".git") {
+// Load reads the ignore files of a directory.
+func (r *Rules) Load(dir string) error {
+	if HasMarker(dir, ".git") {
 		r.addRepository(dir)
 	}
 	for _, name := range ignoreFiles {
@@ -72,24 +73,25 @@ func (r *rules) load(dir string) error {
 			continue
 		}
 		r.matcher(dir).AddPatterns(data, r.relative(dir))
-		if name == OwnIgnoreFile {
+		if name == OwnFile {
 			r.own.AddPatterns(data, r.relative(dir))
-			r.ownFiles = append(r.ownFiles, IgnoreFile{data, r.relative(dir)})
+			r.ownFiles = append(r.ownFiles, File{data, r.relative(dir)})
 		}
 	}
 	return nil
 }
 
-func (r *rules) excludes(name string, info fs.FileInfo) bool {
+// Excludes reports whether a project leaves out a file, unless something names it.
+func (r *Rules) Excludes(name string, info fs.FileInfo) bool {
 	if info.Name() == ".git" || sheaf.IsCache(info.Name()) {
 		return true
 	}
 	return r.matches(name, info.IsDir()) || (info.IsDir() && IsToolDir(name))
 }
 
-// forbids reports whether .sheafignore excludes a file or one of its directories. Unlike .gitignore, it has no exceptions.
-func (r *rules) forbids(name string, isDir bool) bool {
-	top := strings.TrimSuffix(r.top, string(filepath.Separator)) + string(filepath.Separator)
+// Forbids reports whether .sheafignore excludes a file or one of its directories. Unlike .gitignore, it has no exceptions.
+func (r *Rules) Forbids(name string, isDir bool) bool {
+	top := strings.TrimSuffix(r.Top, string(filepath.Separator)) + string(filepath.Separator)
 	for len(name) > len(top) && strings.HasPrefix(name, top) {
 		if r.own.MatchPath(r.relative(name), isDir) {
 			return true
@@ -108,19 +110,23 @@ func IsToolDir(dir string) bool {
 func IsCacheDir(dir string) bool { return sheaf.IsCache(filepath.Base(dir)) || hasCacheMarker(dir) }
 
 func hasCacheMarker(dir string) bool {
-	return slices.ContainsFunc(toolpath.CacheMarker.Names(), func(marker string) bool { return hasMarker(dir, marker) })
+	return slices.ContainsFunc(toolpath.CacheMarker.Names(), func(marker string) bool { return HasMarker(dir, marker) })
 }
 
 // HasToolName is [IsToolDir] by the name alone.
 func HasToolName(name string) bool { return toolpath.Unsent.Has(name) }
 
-func hasMarker(dir, marker string) bool {
+// HasMarker reports whether a directory has an entry of that name.
+func HasMarker(dir, marker string) bool {
 	_, err := os.Lstat(filepath.Join(dir, marker))
 	return err == nil
 }
 
+// IsRepository reports whether Load has found a repository at a directory.
+func (r *Rules) IsRepository(dir string) bool { return r.matchers[dir] != nil }
+
 // addRepository starts the patterns of a repository. As in Git, no .gitignore of an outer one applies in it. A .sheafignore does.
-func (r *rules) addRepository(dir string) {
+func (r *Rules) addRepository(dir string) {
 	m := gitignore.New("")
 	if data, err := os.ReadFile(filepath.Join(gitDir(dir), "info", "exclude")); err == nil {
 		m.AddPatterns(data, r.relative(dir))
@@ -146,16 +152,16 @@ func gitDir(repository string) string {
 }
 
 // matcher returns the patterns that apply to the entries of a directory: those of its innermost repository.
-func (r *rules) matcher(dir string) *gitignore.Matcher {
-	for ; len(dir) > len(r.top); dir = filepath.Dir(dir) {
+func (r *Rules) matcher(dir string) *gitignore.Matcher {
+	for ; len(dir) > len(r.Top); dir = filepath.Dir(dir) {
 		if m := r.matchers[dir]; m != nil {
 			return m
 		}
 	}
-	return r.matchers[r.top]
+	return r.matchers[r.Top]
 }
 
 // matches reports whether an ignore file excludes a path.
-func (r *rules) matches(name string, isDir bool) bool {
+func (r *Rules) matches(name string, isDir bool) bool {
 	return r.matcher(filepath.Dir(name)).MatchPath(r.relative(name), isDir)
 }

@@ -1,4 +1,4 @@
-package flagjob
+package jobfiles
 
 import (
 	"bytes"
@@ -114,6 +114,9 @@ func commentPaths(root, text string) (paths []string) {
 	for _, m := range comment.FindAllStringSubmatch(text, -1) {
 		for _, word := range commentWord.FindAllString(m[1], -1) {
 			word = strings.Trim(word, `"'`)
+			if word != "" && !path.IsAbs(word) && !filepath.IsLocal(word) { // it cannot travel
+				continue
+			}
 			info, err := os.Stat(filepath.Join(root, word))
 			if err != nil || path.IsAbs(word) || info.IsDir() != strings.HasSuffix(word, "/") {
 				break
@@ -136,8 +139,8 @@ type references struct {
 
 // creates reports whether a path is in a directory that a script creates, and that no comment asks for.
 func (r *references) creates(name string, guess bool) bool {
-	created := enclosing(r.createdByShell, name) != "" || guess && enclosing(r.createdByCode, name) != ""
-	return created && enclosing(r.commented, name) == ""
+	created := Enclosing(r.createdByShell, name) != "" || guess && Enclosing(r.createdByCode, name) != ""
+	return created && Enclosing(r.commented, name) == ""
 }
 
 // addScript searches a script in dir.

@@ -1,8 +1,9 @@
-package flagjob
+package jobfiles
 
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -11,22 +12,18 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// attachScriptFiles adds the files next to a jobspec that the arguments of a task name, and those that these name or import in turn. The
-// task finds them under their relative paths, and reuse compares them.
-func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Source) error {
-	s := scriptSearch{dir: b.dir, task: t, refs: taskReferences(t, src.Dir, b.Env), tried: map[triedGlob]bool{},
-		journals: map[string]string{}}
-	jobspecName := filepath.Base(src.Name) // editing one job must not affect the others
-	s.skip = slices.Concat(linkNames(j, t), []string{jobspecName}, b.dir.linked)
-	return s.run()
+// AttachScripts adds the files next to a jobspec that the arguments of a task name, and those that these name or import in turn. The
+// task finds them under their relative paths, and reuse compares them. env has further variables that the task will get.
+func (d *Dir) AttachScripts(ctx context.Context, j *sheaf.Job, t *sheaf.Task, env map[string]string) error {
+	s := scriptSearch{dir: d, task: t, refs: taskReferences(t, d.Path, env), tried: map[triedGlob]bool{}, journals: map[string]string{}}
+	s.skip = slices.Concat(LinkNames(j, t), []string{d.name}, d.linked) // editing one job of the file must not affect the others
+	return s.run(ctx)
 }
 
 // taskReferences returns what the arguments and variables of a task refer to.
@@ -36,7 +33,7 @@ func taskReferences(t *sheaf.Task, dir string, extraEnv map[string]string) refer
 		args = []any{shellscript.WithoutPrelude(fmt.Sprint(args[1]))}
 	}
 	refs := references{root: dir}
-	refs.addCode(".", strings.Join(taskArgv(t), " "), callChain)
+	refs.addCode(".", strings.Join(Argv(t), " "), callChain)
 	for _, arg := range args {
 		refs.addScript(".", strings.ReplaceAll(fmt.Sprint(arg), "$${", "${"), true)
 	}
@@ -54,7 +51,7 @@ func taskReferences(t *sheaf.Task, dir string, extraEnv map[string]string) refer
 
 // scriptSearch adds files to a task until none of them refers to another.
 type scriptSearch struct {
-	dir  *specDir
+	dir  *Dir
 	task *sheaf.Task
 	refs references // that are not tried yet
 
@@ -70,13 +67,15 @@ type triedGlob struct {
 }
 
 // run tries single files first. Globs and directories get the space that those leave, and guesses come last.
-func (s *scriptSearch) run() error {
+func (s *scriptSearch) run(ctx context.Context) error {
 	scanned := 0
 	for {
 		for ; scanned < len(s.task.Files); scanned++ {
 			s.scan(s.task.Files[scanned])
 		}
 		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
 		case len(s.refs.names) > 0:
 			if err := s.tryFile(shift(&s.refs.names)); err != nil {
 				return err
@@ -99,18 +98,18 @@ func shift(queue *[]string) string {
 
 // scan adds the references of a file that is sent.
 func (s *scriptSearch) scan(f sheaf.JobFile) {
-	if database, err := filepath.EvalSymlinks(filepath.Join(s.dir.path, f.Path)); err == nil { // the file may come from elsewhere
+	if database, err := filepath.EvalSymlinks(filepath.Join(s.dir.Path, f.Path)); err == nil { // the file may come from elsewhere
 		for _, suffix := range sheaf.JournalSuffixes {
-			if suffix != "-shm" && isRegular(database+suffix) { // SQLite rebuilds that one
+			if suffix != "-shm" && IsRegular(database+suffix) { // SQLite rebuilds that one
 				s.refs.names = append(s.refs.names, f.Path+suffix)
 				s.journals[f.Path+suffix] = database + suffix
 			}
 		}
 	}
 	switch {
-	case bytes.HasPrefix(f.Data, []byte("#!")), isScript(s.linked.find(s.dir.path, f.Path)):
+	case bytes.HasPrefix(f.Data, []byte("#!")), IsScript(s.linked.find(s.dir.Path, f.Path)):
 		text := string(f.Data)
-		s.linked.add(s.dir.path, f.Path, text)
+		s.linked.add(s.dir.Path, f.Path, text)
 		s.refs.addScript(path.Dir(f.Path), text, scriptscan.IsShell(f.Path, text))
 	case mayNameFiles(f.Path, f.Data) && !s.dir.IsSecret(f.Path):
 		s.refs.addText(path.Dir(f.Path), string(f.Data))
@@ -121,18 +120,18 @@ func (s *scriptSearch) scan(f sheaf.JobFile) {
 func (s *scriptSearch) tryFile(name string) error {
 	top, _, _ := strings.Cut(name, "/")
 	isSkipped := slices.Contains(s.skip, top) || slices.Contains(s.skip, name)
-	if isSkipped || !filepath.IsLocal(name) || fileIndex(s.task.Files, name) >= 0 {
+	if isSkipped || !filepath.IsLocal(name) || Index(s.task.Files, name) >= 0 {
 		return nil
 	}
-	hostPath := cmp.Or(s.journals[name], s.linked.find(s.dir.path, name))
+	hostPath := cmp.Or(s.journals[name], s.linked.find(s.dir.Path, name))
 	switch info, err := os.Stat(hostPath); {
 	case err != nil || !info.Mode().IsRegular():
-	case info.Size() > jobspec.MaxFileBytes || inVirtualEnv(hostPath):
+	case info.Size() > jobspec.MaxFileBytes || InVirtualEnv(hostPath):
 		s.skip = append(s.skip, name)
 	default:
-		files, err := readFiles(hostPath, name)
+		files, err := Read(hostPath, name)
 		if err != nil {
-			return exit.Usagef("file %q of the job: %s", name, phrase.WithHint(err))
+			return fileError(name, err)
 		}
 		s.task.Files = append(s.task.Files, files[0])
 	}
@@ -146,12 +145,12 @@ func (s *scriptSearch) tryGlob(glob string, guess bool) {
 	}
 	s.tried[triedGlob{glob, guess}] = true
 	skipped := func(name string) bool {
-		return enclosing(s.skip, name) != "" || s.refs.creates(name, guess) || s.dir.withholds(name, glob, guess)
+		return Enclosing(s.skip, name) != "" || s.refs.creates(name, guess) || s.dir.withholds(name, glob, guess)
 	}
 	if !filepath.IsLocal(glob) || glob == "." || skipped(glob) {
 		return
 	}
-	if !attachGlob(s.task, s.dir.path, glob, skipped) && !guess {
+	if !attachGlob(s.task, s.dir.Path, glob, skipped) && !guess {
 		s.skip = append(s.skip, glob)
 	}
 }

@@ -1,8 +1,9 @@
-package flagjob
+package jobfiles
 
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -87,14 +88,14 @@ func createdDirs(text string, call *syntax.CallExpr) (dirs []string) {
 		return nil
 	}
 	for _, w := range call.Args[1:] {
-		dirs = append(dirs, path.Clean(wordGlob(text, w.Parts, "", false)))
+		dirs = append(dirs, path.Clean(WordGlob(text, w.Parts, "", false)))
 	}
 	return dirs
 }
 
 // inputGlob returns a word, or the value of an option such as --in=data, as a relative glob.
 func inputGlob(text string, w *syntax.Word) (glob string, ok bool) {
-	glob = globStars.ReplaceAllString(wordGlob(text, w.Parts, "", false), "*")
+	glob = globStars.ReplaceAllString(WordGlob(text, w.Parts, "", false), "*")
 	if strings.HasPrefix(glob, "-") {
 		_, glob, _ = strings.Cut(glob, "=")
 	}
@@ -102,9 +103,9 @@ func inputGlob(text string, w *syntax.Word) (glob string, ok bool) {
 	return glob, hasName && !path.IsAbs(glob)
 }
 
-// wordGlob appends parts of a word to a glob. An expansion after a directory matches any name; elsewhere it makes the glob absolute, since
+// WordGlob appends parts of a word to a glob. An expansion after a directory matches any name; elsewhere it makes the glob absolute, since
 // it may be any path.
-func wordGlob(text string, parts []syntax.WordPart, glob string, quoted bool) string {
+func WordGlob(text string, parts []syntax.WordPart, glob string, quoted bool) string {
 	for _, part := range parts {
 		switch part := part.(type) {
 		case *syntax.Lit:
@@ -116,7 +117,7 @@ func wordGlob(text string, parts []syntax.WordPart, glob string, quoted bool) st
 		case *syntax.SglQuoted:
 			glob += globEscaper.Replace(part.Value)
 		case *syntax.DblQuoted:
-			glob = wordGlob(text, part.Parts, glob, true)
+			glob = WordGlob(text, part.Parts, glob, true)
 		default:
 			switch {
 			case glob == "" && ownDirectory.MatchString(text[part.Pos().Offset():min(int(part.End().Offset()), len(text))]):
@@ -143,12 +144,12 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 		if skipped(name) {
 			return nil
 		}
-		found, err := readFiles(hostPath, name)
-		if err != nil || inVirtualEnv(hostPath) {
+		found, err := Read(hostPath, name)
+		if err != nil || InVirtualEnv(hostPath) {
 			return errCannotAttach
 		}
 		for _, f := range found {
-			if !skipped(f.Path) && fileIndex(files, f.Path) < 0 {
+			if !skipped(f.Path) && Index(files, f.Path) < 0 {
 				files = append(files, f)
 				size += len(f.Data)
 			}
@@ -159,7 +160,7 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 		}
 		return nil
 	}
-	if !doublestar.ValidatePattern(glob) {
+	if !doublestar.ValidatePattern(glob) || countAlternatives(glob) > maxAlternatives {
 		return true // it names nothing
 	}
 	if err := doublestar.GlobWalk(os.DirFS(filepath.Clean(dir)), glob, add, doublestar.WithNoHidden()); err != nil {
@@ -167,4 +168,13 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 	}
 	t.Files = files
 	return true
+}
+
+// maxAlternatives bounds the work for a glob: each combination of its lists in braces is tried.
+const maxAlternatives = 100_000
+
+// countAlternatives returns an upper bound of those combinations.
+func countAlternatives(glob string) float64 {
+	lists := float64(max(strings.Count(glob, "{"), 1))
+	return math.Pow(1+float64(strings.Count(glob, ","))/lists, lists)
 }

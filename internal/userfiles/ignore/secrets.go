@@ -1,0 +1,49 @@
+package ignore
+
+import (
+	"bytes"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// maxKeyBytes is the size of the largest file that is checked for a private key.
+const maxKeyBytes = 16 << 10
+
+var (
+	secretName = regexp.MustCompile(`^(\.env\..*|.*\.(env|p12|pfx|ppk)|\.(envrc|ssh|gnupg|aws|netrc|pgpass|git-credentials))$`)
+	sampleName = regexp.MustCompile(`example|sample|template`)
+	keyExts    = []string{"", ".pem", ".key", ".p8", ".asc", ".json"}
+	privateKey = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]*PRIVATE KEY( BLOCK)?-----(\s|\\n)`)
+)
+
+// IsSecret reports whether a file or directory has variables or private keys.
+func IsSecret(name string, info fs.FileInfo) bool {
+	return HasSecretName(filepath.Base(name)) || info.Mode().IsRegular() && IsPrivateKey(name, info.Size())
+}
+
+// HasSecretName reports whether files and directories with this name have variables or keys.
+func HasSecretName(name string) bool {
+	return secretName.MatchString(name) && !sampleName.MatchString(name)
+}
+
+// IsPrivateKey reports whether a regular file of this size has a private key.
+func IsPrivateKey(name string, size int64) bool {
+	if size > maxKeyBytes || !slices.Contains(keyExts, strings.ToLower(filepath.Ext(name))) {
+		return false
+	}
+	// O_NONBLOCK saves Go four system calls, and the file may be a FIFO by now.
+	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil { // the transfer reports errors
+		return false
+	}
+	defer f.Close()
+	data := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	_, _ = data.ReadFrom(io.LimitReader(f, maxKeyBytes)) // as above
+	return privateKey.Match(data.Bytes())
+}
