@@ -40,7 +40,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: help version build demo test test-system test-launchers test-consensus explore test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test backfill-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: kubernetes-tools test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs
+.PHONY: kubernetes-tools everywhere-test test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs
 .PHONY: network-test safety-test race-test pool-test kubernetes-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -253,6 +253,10 @@ test-pods: kubernetes-tools ## run the README's job on Kubernetes, both ways; ne
 
 kubernetes-test: kubernetes-tools ## test pods with a real kubelet, under faults; needs the same, and takes ten minutes
 	$(WITH_KUBERNETES) $(LONG_TEST) -tags $(TAGS),kubernetes -parallel 2 -timeout 40m ./e2e/kubernetes
+
+everywhere-test: system-tools kubernetes-tools ## run the table of features on every target, with and without root; takes ten minutes
+	$(AS_ROOT) $(LONG_TEST) -timeout 30m ./e2e/containers -run TestEverywhere
+	$(WITH_KUBERNETES) $(LONG_TEST) -tags $(TAGS),kubernetes -timeout 40m ./e2e/kubernetes -run TestEverywhere
 
 bench-kubernetes: kubernetes-tools ## compare -on kubernetes with an Indexed Job, and measure it with 50 pods; takes ten minutes
 	$(WITH_KUBERNETES) $(LONG_TEST) -tags $(TAGS),kubernetes -timeout 1h ./e2e/kubernetes -run '^$$' -bench . -benchtime 1x

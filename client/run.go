@@ -155,7 +155,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		MaxConcurrent:   c.cfg.MaxConcurrent,
 		EnforceDefaults: c.cfg.EnforceDefaults,
 		HasShell:        c.cfg.Shell != nil,
-		IsTemporary:     c.cfg.KeepDrivers || c.cfg.Transient != nil,
+		IsTemporary:     c.isTemporary(),
 		Devices:         inventory,
 		Drivers:         c.driverPoolConfig(),
 		Link: uplink.Config{
@@ -172,7 +172,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		State:         c.state,
 		Spaces:        spaces,
 		Space:         p.space,
-		Secrets:       secret.NewFiles(string(c.id)),
+		Secrets:       c.secretFiles(),
 		Environments:  p.environments,
 		SetupHost:     c.setupHost(),
 		Isolation:     isolation,
@@ -302,4 +302,13 @@ func (c *Client) watchDevices(ctx context.Context, p *components) {
 		p.handler.setDevices(v)
 		p.session.Renew()
 	})
+}
+
+// isTemporary reports whether the executions end with this process.
+func (c *Client) isTemporary() bool { return c.cfg.KeepDrivers || c.cfg.Transient != nil }
+
+func (c *Client) secretFiles() *secret.Files {
+	files := secret.NewFiles(string(c.id))
+	files.IsTemporary = c.isTemporary()
+	return files
 }

@@ -37,7 +37,7 @@ var flagSamples = map[string]string{
 	"file": "v.vars",
 	"o":    "result", "id": "mine", "timeout": "1ns", "partitions": "1", "n": "1", "partition": "1", "provenance": "stdout",
 	"attempt": "2", "tail": "1", "filter": `name == "other"`, "per-page": "1", "page-token": "zzz", "priority": "9", "parallelism": "2",
-	"only": "other", "separator": ";", "quotes": "none", "state": "failed", "sort": "duration", "with": "more",
+	"secret": "name=file", "only": "other", "separator": ";", "quotes": "none", "state": "failed", "sort": "duration", "with": "more",
 	"on": "moon", "kubectl": "-nteam", "pod": "missing.yaml", "relay-image": "other",
 	"nodes": "2", "walltime": "1h", "sbatch": "-pshort", "advertise": "login",
 }

@@ -1,7 +1,10 @@
 package drivers
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"path"
 	"path/filepath"
 
@@ -54,4 +57,44 @@ func CutWorkingDir(mounts []*driverpb.Mount) (dir WorkingDir, others []*driverpb
 		others = mounts
 	}
 	return dir, others, nil
+}
+
+// CopyFiles copies the job's files into a working directory on the host.
+func (d WorkingDir) CopyFiles(dir string) error {
+	for _, m := range d.Files {
+		if err := copyFile(m.GetSource(), filepath.Join(dir, m.GetTarget())); err != nil {
+			return fmt.Errorf("put file %q of the job in place: %w", m.GetTarget(), err)
+		}
+	}
+	return nil
+}
+
+func copyFile(from, to string) error {
+	src, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	info, err := src.Stat()
+	if err != nil {
+		return err
+	}
+	dst, err := CreateFile(to, info.Mode().Perm())
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(dst, src) // shares the blocks if the file system can
+	return errors.Join(err, dst.Close(), os.Chtimes(to, info.ModTime(), info.ModTime()))
+}
+
+// CreateFile creates a new file, with its directories.
+func CreateFile(path string, mode os.FileMode) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
+	if !errors.Is(err, os.ErrNotExist) {
+		return f, err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, err
+	}
+	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
 }

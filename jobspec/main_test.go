@@ -29,6 +29,7 @@ var drivers = map[string]sheaf.ConfigSchema{
 		{Name: "image", Kind: sheaf.ConfigString, Required: true, Doc: "a reference or an archive"},
 		{Name: sheaf.RegistrySecret, Kind: sheaf.ConfigString, Doc: "a secret"},
 		{Name: "entrypoint", Kind: sheaf.ConfigStrings, Doc: "instead of the image's own"},
+		{Name: sheaf.ShellArgument, Kind: sheaf.ConfigBool, Doc: "a mark"},
 		{Name: "args", Kind: sheaf.ConfigStrings, Doc: "the arguments"},
 	}},
 	"mock": {Driver: "mock", Attributes: []sheaf.ConfigAttribute{

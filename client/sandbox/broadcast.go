@@ -150,7 +150,7 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 		}
 	}
 	t.mounts = tree.Mounts
-	if t.watch, err = stage.NewWatch(t.mounts); err != nil {
+	if t.watch, err = stage.NewWatch(t.mounts, !q.Stager.Links); err != nil {
 		return err
 	}
 	if err := tree.Verify(); err != nil { // the originals may have changed before the watch began

@@ -71,12 +71,13 @@ func changedCopy(dir string, files []sheaf.JobFile) bool {
 
 func dropOutputLink(link string, o output.Dir) error {
 	info, err := os.Lstat(link)
+	target, _ := os.Readlink(link) // "" for a file or a directory
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
 		return err
-	case isAbsoluteLink(link):
+	case target != "" && (target == o.Target || target == o.Host):
 		return os.Remove(link)
 	case !info.IsDir():
 		return sheaf.Invalid.Errorf("the task has replaced output %q with a file or a link", o.Name).

@@ -31,7 +31,8 @@ func launchConfig(t *sheaf.Task) (map[string]any, *shellscript.Launch) {
 	args, _ := t.Config["args"].([]any)
 	template, _ := args[1].(string)
 	script, err := sheaf.Expand(template, func(string) (string, bool) { return "", false })
-	launch := shellscript.NewLaunch(script)
+	place := shellscript.Place{MayLackBash: t.IsContainer(), NeedsSignals: !t.IsContainer() || t.Checkpoint || t.Worker != nil}
+	launch := shellscript.NewLaunch(script, place)
 	entrypoint, _ := t.Config[sheaf.EntrypointArgument].([]any)
 	runsBash := t.Config["command"] == "bash" || len(entrypoint) == 1 && entrypoint[0] == "bash"
 	if err != nil || launch == nil || !runsBash { // somebody has edited the long form

@@ -212,7 +212,8 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) (err error) {
 
 func (s *Space) mountInputs(mounts []stage.Mount) {
 	for _, m := range mounts {
-		s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks})
+		s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks,
+			Owned: sheaf.PathWithin(m.Host, filepath.Join(s.dir, gatheredDir))})
 	}
 }
 

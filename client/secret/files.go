@@ -24,6 +24,10 @@ import (
 type Files struct {
 	dir string
 	mu  sync.Mutex // keeps the end of one run from removing dir while another run writes into it
+
+	// IsTemporary says that no later client will remove the files, so they must go with this process, however that ends.
+	IsTemporary bool
+	janitors    map[sheaf.RunID]func() // each ends the janitor of a run
 }
 
 // errOnDisk means that a directory is not on a memory file system.
@@ -71,6 +75,9 @@ func (f *Files) Write(run sheaf.RunID, task *sheaf.Task, set *Set) ([]*driverpb.
 	defer f.mu.Unlock()
 	if err := f.ensure(); err != nil {
 		return nil, fmt.Errorf("create the directory of secrets: %w", err)
+	}
+	if f.IsTemporary {
+		f.startJanitor(run)
 	}
 	var mounts []*driverpb.Mount
 	for i, target := range directories(task) {
@@ -141,6 +148,7 @@ func writeFile(name string, value []byte) error {
 func (f *Files) Remove(run sheaf.RunID) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	defer f.stopJanitor(run)
 	if f.checkPrivate() != nil { // then Write has put nothing there
 		return nil
 	}

@@ -31,8 +31,8 @@ func (c *Cache) mustGet(t *testing.T, k Key, f Fetch) (string, func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if info, err := os.Stat(path); err != nil || info.Size() != k.Size || info.Mode().Perm() != 0o444 {
-		t.Errorf("%v: got %v, %v, want a read-only file of the key's size", k, info, err)
+	if info, err := os.Stat(path); err != nil || info.Size() != k.Size || info.Mode().Perm() != 0o644 {
+		t.Errorf("%v: got %v, %v, want a file of the key's size", k, info, err)
 	}
 	return path, release
 }

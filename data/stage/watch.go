@@ -2,6 +2,7 @@ package stage
 
 import (
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -9,7 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/sheaf-run/agent/data/inotify"
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -23,7 +27,8 @@ type Watch struct {
 	entries map[string]entryState // by path in the tree
 
 	mu       sync.Mutex
-	events   *inotify.Instance // nil if each check scans
+	contents map[string]content // of writable copies, by path in the tree; nil for other mounts
+	events   *inotify.Instance  // nil if each check scans
 	nextScan time.Time
 	changed  error
 }
@@ -34,9 +39,18 @@ type entryState struct {
 	fileState
 }
 
-// NewWatch records the state of mounts. Call Close when done.
-func NewWatch(mounts []Mount) (*Watch, error) {
+// content finds a write that has kept a file's size and time, as cp -p may. A change time alone proves none: a new link sets it too.
+type content struct {
+	changeTime int64
+	hash       uint64
+}
+
+// NewWatch records the state of mounts. areWritable says that they are copies to which tasks can write. Call Close when done.
+func NewWatch(mounts []Mount, areWritable bool) (*Watch, error) {
 	w := &Watch{mounts: mounts, entries: map[string]entryState{}}
+	if areWritable {
+		w.contents = map[string]content{}
+	}
 	var dirs []string
 	err := w.scan(func(host, treePath string, state entryState) error {
 		w.entries[treePath] = state
@@ -81,12 +95,39 @@ func (w *Watch) scan(visit func(host, treePath string, state entryState) error) 
 			if err != nil {
 				return stageError(treePath, err)
 			}
+			if w.contents != nil && info.Mode().IsRegular() {
+				if err := w.compareContent(host, treePath, inode.ChangeTime(info)); err != nil {
+					return err
+				}
+			}
 			return visit(host, treePath, entryState{info.Mode(), fileState{info.Size(), info.ModTime().UnixNano()}})
 		})
 		if err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// compareContent reads a file if it is new, or may have changed.
+func (w *Watch) compareContent(host, treePath string, changeTime int64) error {
+	before, isKnown := w.contents[treePath]
+	if isKnown && before.changeTime == changeTime {
+		return nil
+	}
+	f, err := os.Open(host)
+	if err != nil {
+		return stageError(treePath, err)
+	}
+	defer f.Close()
+	hash := xxh3.New()
+	if _, err := io.Copy(hash, f); err != nil {
+		return stageError(treePath, err)
+	}
+	if isKnown && before.hash != hash.Sum64() {
+		return broadcastChanged(treePath, "was modified")
+	}
+	w.contents[treePath] = content{changeTime, hash.Sum64()}
 	return nil
 }
 

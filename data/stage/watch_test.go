@@ -28,7 +28,7 @@ func TestWatch(t *testing.T) {
 			for i := range files {
 				err = errors.Join(err, os.WriteFile(filepath.Join(dir, "sub", fmt.Sprint(i)), nil, 0o644))
 			}
-			w, watchErr := NewWatch([]Mount{{Host: dir, Target: "/ref"}})
+			w, watchErr := NewWatch([]Mount{{Host: dir, Target: "/ref"}}, false)
 			if err = errors.Join(err, watchErr); err != nil {
 				t.Fatal(err)
 			}
@@ -45,5 +45,24 @@ func TestWatch(t *testing.T) {
 			}
 			w.Close()
 		}
+	}
+}
+
+// TestWatchOfCopies: cp -p onto a shared copy spoiled later partitions unnoticed. A new link is no change.
+func TestWatchOfCopies(t *testing.T) {
+	dir := t.TempDir()
+	writeFile(t, dir+"/db", "AAAA")
+	info, err := os.Stat(dir + "/db")
+	must(t, err)
+	w, err := NewWatch([]Mount{{Host: dir, Target: "/ref"}}, true)
+	must(t, err)
+	defer w.Close()
+	must(t, os.Link(dir+"/db", t.TempDir()+"/link"))
+	must(t, w.Check())
+	time.Sleep(20 * time.Millisecond) // change times are coarse
+	writeFile(t, dir+"/db", "BBBB")
+	must(t, os.Chtimes(dir+"/db", info.ModTime(), info.ModTime()))
+	if w.Check() == nil {
+		t.Error("got no error, want one about the change")
 	}
 }

@@ -177,15 +177,15 @@ func chownMounts(e *execution, user specs.User) error {
 		return nil
 	}
 	for _, m := range e.start.GetMounts() {
-		if m.GetReadOnly() && !m.GetSecret() {
+		if m.GetReadOnly() && !m.GetSecret() && !m.GetOwned() {
 			continue
 		}
 		if err := chown(m.GetSource(), m.GetTarget()); err != nil {
 			return err
 		}
-		if m.GetTarget() == drivers.WorkspaceMount {
+		if m.GetTarget() == drivers.WorkspaceMount || m.GetOwned() {
 			if err := chownTree(m.GetSource(), user); err != nil {
-				return fmt.Errorf("give the workspace to the image's user: %w", err)
+				return fmt.Errorf("give %s to the image's user: %w", m.GetTarget(), err)
 			}
 		}
 		if !m.GetSecret() {

@@ -36,10 +36,12 @@ func (t *template) resolveWorkDir(e *execution) error {
 	if dir := in.InWorkspace(mounts); dir != "" {
 		e.dir = dir
 	} else if in.Output != "" {
-		if e.dir = outputWorkDir; !e.conf.Shell {
-			e.imageDir = t.spec.Process.Cwd
-		}
-		mounts = append(mounts, &driverpb.Mount{Source: in.Output, Target: e.dir})
+		e.dir, e.imageDir = outputWorkDir, t.spec.Process.Cwd
+		mounts = append(mounts, &driverpb.Mount{Source: in.Output, Target: e.dir, Owned: e.conf.Shell})
+	}
+	if e.conf.Shell && e.dir == outputWorkDir { // a script may change its files, as with the other runtimes
+		e.start.Mounts, e.imageDir = mounts, ""
+		return in.CopyFiles(in.Output)
 	}
 	for _, m := range in.Files {
 		mounts = append(mounts, &driverpb.Mount{Source: m.GetSource(), Target: path.Join(e.dir, m.GetTarget()), ReadOnly: true})

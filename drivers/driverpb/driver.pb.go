@@ -530,7 +530,10 @@ type Mount struct {
 	Secret bool `protobuf:"varint,4,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The source is a directory that others may rename, and the client has checked its path, which had no symbolic links.
 	// If it has one now, the execution must not start. A check before a mount by name is not enough: it leaves a race.
-	NoSymlinks    bool `protobuf:"varint,5,opt,name=no_symlinks,json=noSymlinks,proto3" json:"no_symlinks,omitempty"`
+	NoSymlinks bool `protobuf:"varint,5,opt,name=no_symlinks,json=noSymlinks,proto3" json:"no_symlinks,omitempty"`
+	// The source is a directory that was made for this execution alone, and may have private files. The driver gives them to the task's
+	// user.
+	Owned         bool `protobuf:"varint,6,opt,name=owned,proto3" json:"owned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -596,6 +599,13 @@ func (x *Mount) GetSecret() bool {
 func (x *Mount) GetNoSymlinks() bool {
 	if x != nil {
 		return x.NoSymlinks
+	}
+	return false
+}
+
+func (x *Mount) GetOwned() bool {
+	if x != nil {
+		return x.Owned
 	}
 	return false
 }
@@ -2230,14 +2240,15 @@ const file_driver_proto_rawDesc = "" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\fR\x05state\"+\n" +
 	"\x0fRecoverResponse\x12\x18\n" +
-	"\arunning\x18\x01 \x03(\tR\arunning\"\x8d\x01\n" +
+	"\arunning\x18\x01 \x03(\tR\arunning\"\xa3\x01\n" +
 	"\x05Mount\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x16\n" +
 	"\x06secret\x18\x04 \x01(\bR\x06secret\x12\x1f\n" +
 	"\vno_symlinks\x18\x05 \x01(\bR\n" +
-	"noSymlinks\"\xc1\x05\n" +
+	"noSymlinks\x12\x14\n" +
+	"\x05owned\x18\x06 \x01(\bR\x05owned\"\xc1\x05\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +

@@ -41,7 +41,7 @@ func (t *slot) openFilesystem(start *driverpb.Start, ownDir string) (*filesystem
 	case t.hostNS >= 0:
 		err = t.mountFilesystem(f, start.GetHandle(), mounts)
 	case !t.usesLandlock():
-		err = copyFiles(f.dir, workDir.Files)
+		err = workDir.CopyFiles(f.dir)
 	}
 	if err != nil {
 		f.close()

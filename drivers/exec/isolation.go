@@ -199,7 +199,7 @@ func (t *slot) forkIsolated(start *driverpb.Start, c *child, attr *syscall.ProcA
 		allowed = append(allowed, m.GetSource())
 	}
 	return t.withLandlock(c, allowed, func() error {
-		if err := copyFiles(c.dir, c.workDir.Files); err != nil { // a work_dir may be hidden
+		if err := c.workDir.CopyFiles(c.dir); err != nil { // a work_dir may be hidden
 			return err
 		}
 		return fork()

@@ -3,7 +3,6 @@ package exec
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/mount"
 )
@@ -50,7 +50,7 @@ func attachFiles(dir string, mounts []detachedMount) error {
 	}
 	for _, h := range mounts {
 		entryPath := filepath.Join(dir, h.target)
-		f, err := createFile(entryPath, 0o644)
+		f, err := drivers.CreateFile(entryPath, 0o644)
 		if err == nil {
 			err = f.Close()
 		}
@@ -62,45 +62,6 @@ func attachFiles(dir string, mounts []detachedMount) error {
 		}
 	}
 	return nil
-}
-
-// copyFiles copies the files into the working directory.
-func copyFiles(dir string, files []*driverpb.Mount) error {
-	for _, m := range files {
-		if err := copyFile(m.GetSource(), filepath.Join(dir, m.GetTarget())); err != nil {
-			return fmt.Errorf("put file %q of the job in place: %w", m.GetTarget(), err)
-		}
-	}
-	return nil
-}
-
-func copyFile(from, to string) error {
-	src, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer src.Close()
-	info, err := src.Stat()
-	if err != nil {
-		return err
-	}
-	dst, err := createFile(to, info.Mode().Perm())
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(dst, src) // shares the blocks if the file system can
-	return errors.Join(err, dst.Close(), os.Chtimes(to, info.ModTime(), info.ModTime()))
-}
-
-func createFile(path string, mode os.FileMode) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
-	if !errors.Is(err, os.ErrNotExist) {
-		return f, err
-	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, err
-	}
-	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
 }
 
 // hasExtraFiles reports whether a working directory has other files than the job's own, or a changed copy of one.

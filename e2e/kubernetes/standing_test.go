@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// install types the commands of docs/kubernetes.md, which end with the README's job, and continues with a script.
-func install(t *testing.T, script string, texts ...string) {
+// newInstaller returns a team that has what docs/kubernetes.md begins with.
+func newInstaller(t *testing.T) *team {
 	needOwnCluster(t)
 	u := createTeam(t)
 	u.addThumbnails()
@@ -19,7 +19,12 @@ func install(t *testing.T, script string, texts ...string) {
 		Files: map[string][]byte{"bin/agent": []byte(harness.ReadFile(t, harness.Binary))}})
 	harness.WriteFile(t, u.dir+"/project/sheaf-1-pods.yaml",
 		strings.ReplaceAll(harness.ReadFile(t, "../../packaging/kubernetes/pods.yaml"), "ghcr.io/sheaf-run/agent:VERSION", "team/agent:1"))
-	blocks := commands(t, "kubernetes.md")
+	return u
+}
+
+// install types the commands of docs/kubernetes.md, which end with the README's job, and continues with a script.
+func install(t *testing.T, script string, texts ...string) {
+	u, blocks := newInstaller(t), commands(t, "kubernetes.md")
 	u.run(`select_namespace; k create quota team --hard limits.cpu=100,limits.memory=100Gi
 		trap 'kill $(jobs -p) || true; k logs sheaf-0 --all-containers --tail 9; k delete -f sheaf-1-pods.yaml' EXIT
 		`+blocks[0]+blocks[1]+"identify $(find result -name image1.jpg)\n"+script, append(texts, "100x75")...)

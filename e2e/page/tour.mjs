@@ -396,6 +396,18 @@ const steps = {
     assert.equal(await offeredCommand(page), 'agent job results -o result tables-1');
   },
 
+  async 'a jobspec is submitted with its scripts'() {
+    const page = await open('/ui/new?namespace=lab');
+    await page.getByLabel('Jobspec').fill('job "scripted" {\n  shell = "sh main.sh"\n}\n');
+    const file = (name, text) => ({ name, mimeType: 'text/plain', buffer: Buffer.from(text) });
+    await page.getByLabel('Scripts and other files').setInputFiles([file('main.sh', '. ./library.sh; greet'), file('library.sh', 'greet() { echo from the library; }')]);
+    await press(button(page, 'Run…'));
+    await confirm(page, '1 partition would run', /agent job run -namespace lab -$/, 'Run');
+    await waitForText(page, '1 succeeded');
+    await press(button(page, 'Delete…'));
+    await confirm(page, 'its 1 partition', /agent job delete/, 'Delete');
+  },
+
   async 'a jobspec is corrected and run; the run is followed, paused, stopped and deleted'() {
     const page = await open('/ui/new?namespace=lab');
     const text = page.getByLabel('Jobspec');

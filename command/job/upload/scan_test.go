@@ -52,7 +52,7 @@ func writeTree(t *testing.T, files map[string]string) string {
 func scanTree(t *testing.T, tree Tree) (s *sender, groups []*group, err error) {
 	s = &sender{cache: openStatCache()}
 	t.Cleanup(s.cache.close)
-	if s.origins, err = tree.origins(); err == nil {
+	if s.origins, err = tree.origins(func(string) {}); err == nil {
 		groups, err = s.scan(t.Context())
 	}
 	return s, groups, err
@@ -91,7 +91,8 @@ func describe(t *testing.T, tree Tree) (string, error) {
 func TestEntries(t *testing.T) {
 	dir := writeTree(t, map[string]string{
 		"p/a.txt": "1", "p/a/b": "2", "p/e/": "", "p/l": "-> a/b", "p/a/abs": "-> $ROOT/p/a.txt", "p/d": "-> a", "p/round": "-> ../p/a.txt",
-		"outside": "3", "bad/out": "-> ../outside", "bad/root": "-> /", "bad/gone": "-> ../../none", "bad/ok": "4",
+		"outside": "3", "good/out": "-> ../outside", "a.env": "5", "bad/out": "-> ../a.env",
+		"bad/root": "-> /", "bad/gone": "-> ../../none", "bad/ok": "4",
 	})
 	must(t, unix.Mkfifo(filepath.Join(dir, "bad/fifo"), 0o600))
 	project, outside := filepath.Join(dir, "p"), filepath.Join(dir, "outside")
@@ -103,6 +104,7 @@ func TestEntries(t *testing.T) {
 	}{
 		{root: project, want: "a.txt=1 a/abs>../a.txt a/b=2 d>a e/ l>a/b round>a.txt"},
 		{root: filepath.Join(project, "l"), want: "l=2"},
+		{root: filepath.Join(dir, "good"), want: "out=3"},
 		{root: project, files: []File{}, want: ""},
 		{root: project, files: []File{{Path: "l"}, {Path: "a.txt"}, {Path: "a.txt"}}, want: "a.txt=1 l=2"},
 		{root: project, files: []File{{Path: "l"}, {Path: "a/b"}, {Path: "a", Shallow: true}}, want: "a/ a/b=2 l>a/b"},
@@ -114,7 +116,7 @@ func TestEntries(t *testing.T) {
 		{root: project, files: []File{{Path: "../outside"}}, wantErr: []string{"not a clean path"}},
 		{root: project, files: []File{{Path: "none"}}, wantErr: []string{`none": no such file`}},
 		{root: filepath.Join(dir, "bad"),
-			wantErr: []string{`fifo" is a FIFO`, `out" is a link to "../outside"`, `root" is a link`, `gone" is a link`}},
+			wantErr: []string{`fifo" is a FIFO`, `out" is a link to "../a.env", which is a secret`, `root" is a link`, `gone" is a link`}},
 	} {
 		got, err := describe(t, Tree{Root: tt.root, Files: tt.files})
 		if got != tt.want || (err != nil) != (tt.wantErr != nil) {

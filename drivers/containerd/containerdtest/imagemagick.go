@@ -18,20 +18,26 @@ func ImageMagick(t testing.TB) Image {
 	if len(coder) == 0 {
 		t.Fatal("the tests need Debian's imagemagick (make system-packages)")
 	}
-	libraries, err := exec.Command("ldd", mogrify, coder[0]).Output()
-	if err != nil {
-		t.Fatalf("list the libraries of %s: %v", mogrify, err)
-	}
 	image := Busybox(t)
 	image.Ref = "sheaf.test/imagemagick:1"
 	image.Entrypoint = []string{"false"} // public images have one too, which jobs must replace
 	image.Links["bin/mogrify"] = mogrify
-	paths := append(regexp.MustCompile(`/[^ :\n]+`).FindAllString(string(libraries), -1), strings.TrimSuffix(coder[0], "so")+"la")
+	image.addPrograms(t, []string{mogrify, coder[0]}, strings.TrimSuffix(coder[0], "so")+"la")
+	return image
+}
+
+// addPrograms copies at least two programs of this machine with their libraries, and other files, to the same paths in an image.
+func (image Image) addPrograms(t testing.TB, programs []string, others ...string) {
+	t.Helper()
+	libraries, err := exec.Command("ldd", programs...).Output()
+	if err != nil {
+		t.Fatalf("list the libraries of %s: %v", programs, err)
+	}
+	paths := append(regexp.MustCompile(`/[^ :\n]+`).FindAllString(string(libraries), -1), others...)
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
 		if image.Files[path[1:]], err = os.ReadFile(path); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return image
 }

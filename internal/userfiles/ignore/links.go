@@ -27,6 +27,9 @@ func CheckLink(input, target, project string) (problem string) {
 			return "in a hidden directory"
 		}
 	}
+	if strings.HasPrefix(filepath.Base(target), ".") && !isInProject { // such as ~/.npmrc
+		return "a hidden file"
+	}
 	if slices.ContainsFunc([]string{"/proc", "/sys"}, func(dir string) bool { return isWithin(target, dir) }) {
 		return "a file of the kernel"
 	}

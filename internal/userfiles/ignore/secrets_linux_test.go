@@ -8,7 +8,9 @@ import (
 
 func TestFileThatHasBecomeAFIFOIsNoKey(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "id")
-	must(t, syscall.Mkfifo(name, 0o600))
+	if err := syscall.Mkfifo(name, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	if IsPrivateKey(name, 100) {
 		t.Error("a FIFO counts as a key")
 	}
