@@ -17,7 +17,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const jobRunHelp = `Submits a jobspec (- reads stdin), shows the run's progress, and exits with its outcome. Ctrl-C detaches: the run continues.
+const jobRunHelp = `Submits a jobspec (- reads stdin), shows the run's progress, and exits with its outcome.
+Ctrl-C detaches: the run continues.
 -local needs no cluster: it starts a temporary agent for the run, and Ctrl-C cancels it. -on ssh:HOST,HOST, -on slurm and
 -on kubernetes do the same with other machines, and send them what the job needs.
 Without a file, flags and a command define the job.

@@ -25,7 +25,8 @@ func TestShortFormIsWritten(t *testing.T) {
 		`shell = "echo \"a ${partition.index}\" \"${partition.index}\""`,
 		"shell = <<END\necho a\necho ${partition.index}\nEND",
 		"image = \"a\"\nshell = \"true\"\ntask \"shell\" {\nnetwork = \"none\"\n}",
-		"image = \"a\"\nshell = \"true\"\ntask \"t\" {\ndriver = \"apptainer\"\nconfig {\nwritable_root = true\n}\nawait_background = false\n}",
+		"image = \"a\"\nshell = \"true\"\ntask \"t\" {\ndriver = \"apptainer\"\n" +
+			"config {\nwritable_root = true\n}\nawait_background = false\n}",
 		"image = \"a\"\nshell = \"true\"\n" + reduce + "shell = \"true\"\n}",
 		"image = \"a\"\nshell = \"true\"\n" + reduce + "image = \"\"\nshell = \"true\"\n}",
 		"image = \"a\"\nshell = \"true\"\n" + reduce + "image = \"b\"\nshell = \"true\"\n}",

@@ -19,7 +19,8 @@ func (a *API) fill(job *sheaf.Job, start time.Time) (*sheaf.Job, error) {
 	inImage := a.Server.Snapshot().WithPoolImage(job)
 	if inImage != job {
 		if err := jobspec.Check(inImage, nil); err != nil {
-			return nil, sheaf.Invalid.New("no node has the driver exec, and the job cannot run in the image of a pool instead").WithCause(err)
+			return nil, sheaf.Invalid.New("no node has the driver exec, and the job cannot run in the image of a pool instead").
+				WithCause(err)
 		}
 	}
 	job = inImage

@@ -61,7 +61,8 @@ func (s *session) printStored(stored []sheaf.Standing, names []string) error {
 		return err
 	}
 	for _, standing := range stored {
-		if _, err := fmt.Fprintf(s.UI.Stdout, "%s version %d: %s\n", standing.Name, standing.Version, output.NextStart(standing)); err != nil {
+		_, err := fmt.Fprintf(s.UI.Stdout, "%s version %d: %s\n", standing.Name, standing.Version, output.NextStart(standing))
+		if err != nil {
 			return err
 		}
 	}

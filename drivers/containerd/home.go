@@ -37,7 +37,9 @@ func findHome(root *os.Root, p *specs.Process) (h home) {
 	info, err := root.Stat("." + h.path)
 	isMissing := errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() // another error is an absolute link
 	h.isUsable = inScratch(h.path) || h.path != "/" && !isMissing
-	isSpecial := slices.ContainsFunc([]string{"/dev", "/etc", "/proc", "/sys"}, func(dir string) bool { return sheaf.PathWithin(h.path, dir) })
+	isSpecial := slices.ContainsFunc([]string{"/dev", "/etc", "/proc", "/sys"}, func(dir string) bool {
+		return sheaf.PathWithin(h.path, dir)
+	})
 	if h.isUsable && !inScratch(h.path) && !isSpecial && !strings.ContainsAny(h.path, `,:\`) {
 		h.layer = h.path
 	}

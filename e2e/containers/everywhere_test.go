@@ -107,11 +107,13 @@ func TestSecretIsInNoFile(t *testing.T) {
 			harness.WriteFile(t, dir+"/job.hcl", fmt.Sprintf(job, registryHost, seconds))
 			got := l.runScript(t, dir, `value=$(cat /proc/sys/kernel/random/uuid); task="^sleep $SECONDS_OF_TASK"
 				search() { grep -rlF -D skip -f <(echo $value) ~ $PLACES /dev/shm/sheaf* /run/sheaf* 2> /dev/null || echo nowhere; }
-				chown -R $OWNER ~; printf $value | user agent job run `+target+` -secret password=- -secret key=/proc/sys/kernel/random/boot_id job.hcl -o result &> ~/log &
+				chown -R $OWNER ~; printf $value | user agent job run `+target+` -secret password=- \
+					-secret key=/proc/sys/kernel/random/boot_id job.hcl -o result &> ~/log &
 				until pgrep -f "$task" > /dev/null; do kill -0 $!; sleep 0.1; done
 				grep -caF $value /proc/$(pgrep -f "$task")/environ; search | sort -u
 				kill -9 $!; while pgrep -f "$task" > /dev/null; do sleep 0.1; done; search | sort -u
-				while grep -rqsF -f /proc/sys/kernel/random/boot_id /dev/shm/sheaf-secrets-*/load-* /run/sheaf-secrets-*/load-*; do sleep 0.1; done`,
+				while grep -rqsF -f /proc/sys/kernel/random/boot_id /dev/shm/sheaf-secrets-*/load-* /run/sheaf-secrets-*/load-*
+				do sleep 0.1; done`,
 				fmt.Sprint("SECONDS_OF_TASK=", seconds), "PLACES="+filepath.Dir(harness.Containerd.Address))
 			if want := "1\nnowhere\nnowhere\n"; got != want {
 				t.Errorf("%s with %s: got %q, want %q", target, name, got, want)

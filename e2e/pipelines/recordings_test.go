@@ -114,10 +114,12 @@ func recordCommand(t *testing.T, command, spec, mode string, env []string) strin
 	harness.WriteFile(t, filepath.Join(control, "mode"), mode+"\n")
 	harness.WriteFile(t, filepath.Join(control, "calls"), "")
 	env = append([]string{"CONTROL=" + control, "PATH=" + harness.Dir + ":" + os.Getenv("PATH")}, env...)
-	r := harness.Command{Binary: "bash", Dir: dir, Env: env}.Run(append([]string{"-c", recordingScript, "-"}, strings.Fields(command)...)...)
+	bash := harness.Command{Binary: "bash", Dir: dir, Env: env}
+	r := bash.Run(append([]string{"-c", recordingScript, "-"}, strings.Fields(command)...)...)
 	t.Logf("%s, stderr:\n%s", mode, r.Stderr)
 	calls := harness.ReadFile(t, control, "calls")
-	text := fmt.Sprintf("%scalls: a %d, b %d, c %d\n", r.Stdout, strings.Count(calls, "a"), strings.Count(calls, "b"), strings.Count(calls, "c"))
+	text := fmt.Sprintf("%scalls: a %d, b %d, c %d\n", r.Stdout,
+		strings.Count(calls, "a"), strings.Count(calls, "b"), strings.Count(calls, "c"))
 	return version.ReplaceAllString(text, "version N") + describeTree(t, dir, "out")
 }
 

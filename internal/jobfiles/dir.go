@@ -1,5 +1,5 @@
-// Package jobfiles finds the files beside a jobspec that its tasks need, and puts them into the job. The command line and the HTTP API share
-// these rules.
+// Package jobfiles finds the files beside a jobspec that its tasks need, and puts them into the job. The command line and the HTTP API
+// share these rules.
 package jobfiles
 
 import (

@@ -28,7 +28,8 @@ func Lstat(path string) (fs.FileInfo, error) {
 	}
 	refreshChain(dir)
 	if err == nil && refresh(path, false) {
-		if info, err := os.Lstat(path); err == nil && inode.ChangeTime(info) == inode.ChangeTime(cached) { // so it has not lost its name either
+		info, err := os.Lstat(path)
+		if err == nil && inode.ChangeTime(info) == inode.ChangeTime(cached) { // so it has not lost its name either
 			return info, nil
 		}
 	}

@@ -66,8 +66,8 @@ func (l *Launch) addTrap(place Place) {
 		return
 	}
 	if place.NeedsSignals && habits.mayReplaceShell(last) {
-		if habits.loadsCode || readsStatus(last) || habits.callsFunction(last) { // the command that removes the trap could remove another, and sets $?
-			return
+		if habits.loadsCode || readsStatus(last) || habits.callsFunction(last) {
+			return // the command that removes the trap could remove another, and sets $?
 		}
 		start := last.Pos().Offset()
 		l.body = l.body[:start] + "trap - ERR 2>/dev/null || :; " + l.body[start:]

@@ -154,7 +154,8 @@ func (w *Writer) write() (info Info) {
 // RecordVariable gives the new process the directory of its record.
 const RecordVariable = "SHEAF_DETACHED"
 
-// TakeRecord returns the directory of this process's record if it was started in the background, and otherwise "". Tasks do not inherit the answer.
+// TakeRecord returns the directory of this process's record if it was started in the background, and otherwise "". Tasks do not
+// inherit the answer.
 func TakeRecord() string {
 	path := os.Getenv(RecordVariable)
 	_ = os.Unsetenv(RecordVariable) // the name is valid

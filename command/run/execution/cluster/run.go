@@ -128,7 +128,9 @@ func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow execution.Foll
 }
 
 // executeTemporary runs a job on a cluster whose runs end with it.
-func (r *run) executeTemporary(ctx context.Context, req api.SubmitRequest, follow execution.FollowFunc) (result execution.Result, err error) {
+func (r *run) executeTemporary(
+	ctx context.Context, req api.SubmitRequest, follow execution.FollowFunc,
+) (result execution.Result, err error) {
 	nodes, checkpoints := r.executor.temporary, r.in.Checkpoints
 	if r.req.Remote.SharedFS {
 		tracker := unfinished.Open(r.in.State.Dir)

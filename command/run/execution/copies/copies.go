@@ -126,7 +126,8 @@ func (t *Transport) upload(ctx context.Context, tree *project.Tree, generated []
 		if len(layer.files) == 0 {
 			continue
 		}
-		sent, err := t.keeper.Send(ctx, upload.Tree{Root: tree.Root(), Files: layer.files}, upload.Printers(t.ui)("the "+layer.name+" files"))
+		printer := upload.Printers(t.ui)("the " + layer.name + " files")
+		sent, err := t.keeper.Send(ctx, upload.Tree{Root: tree.Root(), Files: layer.files}, printer)
 		if err != nil {
 			return err
 		}
