@@ -244,6 +244,7 @@ var fieldDecisions = map[string]decision{
 	"Start.Mounts.Target":     {poolKey: notInPoolKey}, // containerd adds the mount points to its key
 	"Start.Mounts.ReadOnly":   {poolKey: notInPoolKey},
 	"Start.Mounts.NoSymlinks": {poolKey: notInPoolKey},
+	"Start.Mounts.Owned":      {poolKey: notInPoolKey},
 	"Start.Mounts.Secret":     {poolKey: notInPoolKey},
 	"Start.Stdin.Path":        {poolKey: notInPoolKey},
 	"Start.Stdin.Header":      {poolKey: notInPoolKey},

@@ -22,7 +22,7 @@ func TestShortFormIsWritten(t *testing.T) {
 	for _, body := range []string{
 		`shell = "true"`,
 		"image = \"a\"\nenv = {\nA = \"${partition.index}\"\n}\nshell = \"echo x/${partition.index} $HOME $${A} ${attempt}\"",
-		`shell = "echo \"a ${partition.index}\" \"${partition.index}\""`,
+		`shell = "echo \"a ${partition.index}\" ${partition.index}"`,
 		"shell = <<END\necho a\necho ${partition.index}\nEND",
 		"image = \"a\"\nshell = \"true\"\ntask \"shell\" {\nnetwork = \"none\"\n}",
 		"image = \"a\"\nshell = \"true\"\ntask \"t\" {\ndriver = \"apptainer\"\n" +

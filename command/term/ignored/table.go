@@ -21,7 +21,7 @@ var (
 // Of `agent job run` and `agent job plan`.
 var (
 	Print = rule("with -print", "o", "flat", "timeout", "id", "detach", "hold", "rerun", "unordered", "now", "local",
-		"json", "t", "q")
+		"secret", "json", "t", "q")
 	Detach            = rule("with -detach", "o", "flat", "timeout", "unordered", "stale")
 	Hold              = rule("with -hold", "detach", "o", "flat", "timeout", "unordered", "stale")
 	Structured        = rule("with -json, -t or -q", "unordered")
