@@ -46,7 +46,7 @@ func TestBroadcast(t *testing.T) {
 	if err != nil {
 		t.Fatalf("without root: %v\n%s", err, stderr)
 	}
-	check("without root", stdout, "ACGT 444 1 ")
+	check("without root", stdout, "ACGT 644 1 ")
 
 	// A task that changes the copy fails, and no partition succeeds with what it wrote.
 	const change = `cat $f; [ $1$SHEAF_ATTEMPT != 01 ] || { chmod u+w $f; echo changed >$f; }`

@@ -29,8 +29,8 @@ func TestOutputsOfFailedAttempts(t *testing.T) {
     keep_output = true
   }`))
 	r := a.Run("job", "run", "-id", "half", spec)
-	if r.Code != 0 || strings.Count(r.Stderr, "files that tasks leave in their working directory are not kept") != 1 {
-		t.Errorf("got exit code %d, want 0:\n%s", r.Code, r.Stderr)
+	if r.Code != 0 || strings.Contains(r.Stderr, "are not kept") {
+		t.Errorf("got exit code %d, want 0, and no note about scratch files:\n%s", r.Code, r.Stderr)
 	}
 	if explanation := a.MustRun("job", "explain", "half/1"); !strings.Contains(explanation, "agent job results half -failed -partition 1") {
 		t.Errorf("got\n%s\nwant the command that fetches the output", explanation)

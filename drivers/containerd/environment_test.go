@@ -39,9 +39,9 @@ func TestEnvironment(t *testing.T) {
 			want:   "/tmp/work/a\n1777\n102400\n",
 		},
 		"a working directory that is not in the image": {dir: "/srv/none", script: `pwd`, want: "/srv/none\n"},
-		"a user": {
+		"a user": { // whose home is not in the image
 			user: "worker", script: `id -u; id -G; echo $HOME; echo out > /dev/stdout; echo x > /tmp/x && cat /tmp/x`,
-			want: "1234\n2345 3456 4567\n/home/worker\nout\nx\n",
+			want: "1234\n2345 3456 4567\n/tmp\nout\nx\n",
 		},
 		"a user with a group": {user: "worker:more", script: `id -u; id -G`, want: "1234\n4567\n"},
 	} {

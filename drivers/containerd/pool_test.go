@@ -342,7 +342,7 @@ func TestPooledUser(t *testing.T) {
 		}
 		r := n.session.Run(start)
 		wantExit(t, r, 0)
-		if string(r.Stdout) != "1234\n2345\n/\ns\n" || strings.Count(string(r.Stderr), "Read-only file system") != 2 {
+		if string(r.Stdout) != "1234\n2345\n/tmp\ns\n" || strings.Count(string(r.Stderr), "Read-only file system") != 2 {
 			t.Errorf("got stdout %q and stderr %q, want the image's user and two read-only errors", r.Stdout, r.Stderr)
 		}
 		if got, err := os.ReadFile(filepath.Join(out, "a")); err != nil || string(got) != content+content+content {

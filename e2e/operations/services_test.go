@@ -20,6 +20,7 @@ import (
 func startServices(s *site) {
 	s.t.Helper()
 	s.registry.put(s.t, "dpokidov/imagemagick:7.1.0-47-ubuntu", containerdtest.ImageMagick(s.t))
+	s.registry.put(s.t, "library/python:3.13-slim", containerdtest.Python(s.t))
 	serveBuckets(s, "results", "lake")
 }
 

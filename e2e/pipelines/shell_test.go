@@ -117,8 +117,7 @@ job "file" {
   output "o" {}
 }`)
 	log := p.run("state", 3, "run", "p.hcl")
-	for _, want := range []string{"cp --no-preserve=mode", "records does not keep the groups",
-		`replaced output "o" with a file`, "are not kept"} {
+	for _, want := range []string{"records does not keep the groups", `replaced output "o" with a file`} {
 		if !strings.Contains(log, want) {
 			t.Errorf("got\n%s\nwant %q", log, want)
 		}

@@ -56,7 +56,7 @@ job "b" {
 }`)
 	for run, dir := range []string{"old", "out"} {
 		out := p.run("state", 0, "run", "p.hcl", "-o", dir)
-		for _, text := range []string{`does not keep empty directories such as "s2/"`, "of a, b are not kept"} {
+		for _, text := range []string{`does not keep empty directories such as "s2/"`, "of b are not kept"} {
 			if got := strings.Count(out, text); got != 1-run {
 				t.Errorf("run %d: got %q %d times, want %d\n%s", run, text, got, 1-run, out)
 			}

@@ -120,7 +120,7 @@ job "j" {
   shell = "cp --no-preserve=mode in/a x; cp in/a y; chmod u+w y; echo b | tee -a x >> y; stat -Lc %a in/a; cat x y"
 }
 END
-		remote p.hcl | xargs`, want: "444 a b a b\n"},
+		remote p.hcl | xargs`, want: "644 a b a b\n"},
 	{name: "-env of a pipeline", script: `echo 'job "j" { shell = "env | grep ^APP_ | sort" }' > p.hcl
 		for on in local cluster; do for v in '1 1' '2 1' '2 ${x}'; do
 			APP_A=${v% *} agent run -on $on p.hcl -env APP_A -env "APP_B=${v#* }" | xargs; done; done`,
