@@ -40,7 +40,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: help version build demo test test-system test-launchers test-consensus explore test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test backfill-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: kubernetes-tools everywhere-test test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs
+.PHONY: kubernetes-tools everywhere-test test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs bench-regions
 .PHONY: network-test safety-test race-test pool-test kubernetes-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -295,6 +295,9 @@ nfs-test: build ## test two machines that share a home on NFS 3, NFS 4.2 and 9p,
 	@./e2e/vm/install-packages
 	$(IN_VM) -copy python/sheaf e2e/nfs -test.v -test.timeout 2h
 	$(IN_VM) e2e/safety -test.v -test.timeout 1h -test.run TestNFS
+
+bench-regions: system-packages $(TOOLS)/versitygw ## count the bytes between three regions, and compare them with the goals; takes minutes
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/regions -run TestRegions/traffic -long
 
 bench-nfs: build ## count the NFS calls of commands and pipelines, in the virtual machine; takes minutes
 	@./e2e/vm/install-packages

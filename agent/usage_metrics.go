@@ -28,6 +28,9 @@ var usageMetrics = []struct {
 func collectUsage(snap *state.Snapshot, out chan<- prometheus.Metric) {
 	sums := map[string]sheaf.UsageTotals{}
 	for u := range snap.DailyUsage() {
+		if u.Home != "" { // that region reports it
+			continue
+		}
 		sum := sums[u.Namespace]
 		sum.Add(u.Totals)
 		sums[u.Namespace] = sum

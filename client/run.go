@@ -211,6 +211,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		Keys:                keys,
 		FreeSpace:           c.freeSpace,
 		Swarm:               swarmPeer,
+		Results:             resultReader,
 		Destinations:        c.publishConfig(throttle),
 		ReportMissing:       p.executor.Auditor.ReportMissing,
 		ReportMissingResult: p.executor.Auditor.ReportMissingResult,

@@ -146,6 +146,7 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 			all = append(all, roots...)
 		}
 	}
+	s.Published = publishedResults{s, scopedCache{results.Cache, o.scope}, c.scratchDir()}
 	return s, append(all, sheaf.NodeSource{Scheme: "job", Shared: true}, sheaf.NodeSource{Scheme: "upload", Shared: true}), nil
 }
 

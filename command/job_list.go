@@ -25,8 +25,14 @@ func runRow(r sheaf.RunStub, status string, extra ...string) []string {
 }
 
 func jobList(e *env) *cobra.Command {
-	return list[sheaf.RunStub]{
-		fetch:  (*api.Client).Runs,
+	var shares bool
+	c := list[sheaf.RunStub]{
+		fetch: func(client *api.Client, ctx context.Context, read api.Read) ([]sheaf.RunStub, api.Meta, error) {
+			if shares {
+				read.Params.Set("shares", "true")
+			}
+			return client.Runs(ctx, read)
+		},
 		header: []string{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED"},
 		row: func(r sheaf.RunStub) []string {
 			return runRow(r, output.RunStatus(r), output.Duration(time.Since(r.Submitted))+" ago")
@@ -35,10 +41,13 @@ func jobList(e *env) *cobra.Command {
 		namespaced: true,
 		namespace:  func(r sheaf.RunStub) string { return r.Namespace },
 		params:     func(r sheaf.RunStub) *sheaf.Params { return r.Params },
+		home:       func(r sheaf.RunStub) string { return r.Home },
 		order:      newestFirst,
 		emptyHint:  "no runs yet; start one: agent job run FILE",
 	}.command(e, "list", "List runs", "Lists runs, newest first; with -json, -t, -q or -per-page, in the order of their IDs.\n"+
 		"Without an agent it lists your commands of `agent run`, from all machines that share your home directory.")
+	c.Flags().BoolVar(&shares, "shares", false, "also list the work that this region does for runs of other regions")
+	return c
 }
 
 func jobHistory(e *env) *cobra.Command {

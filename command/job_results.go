@@ -34,10 +34,18 @@ func jobResults(e *env) *cobra.Command {
 				return err
 			}
 			opts.Partial = opts.Partial || partitions != ""
-			d := download.Downloader{UI: e.ui, Conn: e.conn, Client: client}
 			switch {
 			case failed && (provenance != "" || opts.Flat):
 				return exit.Usagef("-failed lists or downloads the outputs of failed attempts: remove -provenance and -flat")
+			case provenance != "" && (dir != "" || opts.Partial):
+				return exit.Usagef("-provenance needs the merged result: remove -o, -partition and -partial")
+			}
+			run, _, err := client.Run(ctx, id, api.Read{}) // unlike a summary, it never takes a name for the job of another region
+			if err != nil {
+				return err
+			}
+			d := download.Downloader{UI: e.ui, Conn: e.conn, Client: client}
+			switch {
 			case failed:
 				if dir != "" {
 					if err := userfile.CheckResultDir(dir, result.Layout{Outputs: true}); err != nil {
@@ -45,18 +53,12 @@ func jobResults(e *env) *cobra.Command {
 					}
 				}
 				return d.Failed(ctx, id, dir, opts.Partitions)
-			case provenance != "" && (dir != "" || opts.Partial):
-				return exit.Usagef("-provenance needs the merged result: remove -o, -partition and -partial")
 			case provenance != "":
 				return d.Provenance(ctx, id, provenance, maxParts)
 			case dir == "":
 				return d.List(ctx, id, opts)
 			}
 			if err := userfile.CheckWritable(dir); err != nil {
-				return err
-			}
-			run, _, err := client.Run(ctx, id, api.Read{})
-			if err != nil {
 				return err
 			}
 			if err := userfile.CheckResultDir(dir, userfile.ResultLayout(&run.Job, opts.Flat)); err != nil {

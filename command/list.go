@@ -31,6 +31,7 @@ type list[T any] struct {
 	namespaced bool                  // the items belong to the selected namespace
 	namespace  func(T) string        // if set, -namespace '*' adds this column
 	params     func(T) *sheaf.Params // if set, it adds a last column if an item has any
+	home       func(T) string        // if set, it adds a last column if an item belongs to another region
 	order      func(a, b T) int      // if set, it sorts a table that has all pages
 	note       func(T) string        // if set, it returns a note about an item, or ""
 	emptyHint  string                // if set, it replaces an empty table
@@ -205,6 +206,12 @@ func (l list[T]) print(ctx context.Context, client *api.Client, value any, items
 	}
 	if l.params != nil {
 		rows = withParams(rows, len(l.header), func(i int) *sheaf.Params { return l.params(items[i].item) })
+	}
+	if l.home != nil && slices.ContainsFunc(items, func(x regional[T]) bool { return l.home(x.item) != "" }) {
+		rows[0] = append(slices.Clip(rows[0]), "HOME")
+		for i, x := range items {
+			rows[i+1] = append(rows[i+1], l.home(x.item))
+		}
 	}
 	prependColumn := func(name string, cell func(regional[T]) string) {
 		rows[0] = append([]string{name}, rows[0]...)

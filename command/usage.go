@@ -25,7 +25,8 @@ func showUsage(e *env) *cobra.Command {
 		"Sums up the attempts of all runs, also deleted ones, in the namespaces that your token can read, or in -namespace.\n\n"+
 			"  agent usage -by namespace -since 30d\n"+
 			"  agent usage -by day,submitter -since 2026-11-01 -until 2026-11-30 -csv\n\n"+
-			"Hours are reserved resources times wall time. Lost attempts have no result, and are only counted.",
+			"Hours are reserved resources times wall time. Lost attempts have no result, and are only counted.\n"+
+			"Work that this region has done for another one has rows of its own, with that region as HOME.",
 		func(c *cobra.Command, _ []string) error {
 			if asCSV && e.ui.Structured() {
 				return exit.Usagef("-csv cannot be combined with -json, -t or -q")
@@ -63,9 +64,13 @@ func usageList(e *env, q api.UsageQuery, asCSV bool) list[sheaf.UsageSum] {
 		ui: e.ui, conn: e.conn, namespaced: true,
 		fetch: func(client *api.Client, ctx context.Context, _ api.Read) ([]sheaf.UsageSum, api.Meta, error) {
 			sums, err := client.Usage(ctx, q)
+			if e.conn.Config().Region == connection.All { // the rows of the homes include that work
+				sums = slices.DeleteFunc(sums, func(u sheaf.UsageSum) bool { return u.Home != "" })
+			}
 			return sums, api.Meta{}, err
 		},
-		id: func(u sheaf.UsageSum) string { return phrase.Escape(strings.Join(keys(u), " ")) },
+		id:   func(u sheaf.UsageSum) string { return phrase.Escape(strings.Join(keys(u), " ")) },
+		home: func(u sheaf.UsageSum) string { return u.Home },
 	}
 	if asCSV {
 		l.header = slices.Concat(q.By, []string{"runs", "attempts", "lost_attempts", "stopped_attempts", "cpu_hours", "core_hours",
@@ -103,7 +108,9 @@ func usageNumbers(u sheaf.UsageTotals) (cells []string) {
 
 // printCSV prints a table as CSV that is safe to open in a spreadsheet.
 func printCSV(ui *output.UI, rows [][]string) error {
-	rows[0][0] = strings.ToLower(rows[0][0]) // REGION
+	for i, name := range rows[0] {
+		rows[0][i] = strings.ToLower(name) // REGION and HOME
+	}
 	w := resulttable.NewWriter(ui.Stdout)
 	for _, row := range rows {
 		if err := w.Write(row); err != nil {

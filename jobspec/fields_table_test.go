@@ -74,12 +74,15 @@ var fieldDecisions = map[string]decision{
 	"ScheduledAt": {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},  // set by a start
 	"Keep":        {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
-	"Inputs.Name":      {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"Inputs.Source":    {level.First, inShards, filledIn, notInPoolKey, copied, printed},
-	"Inputs.Mount":     {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"Inputs.Broadcast": {level.Commands, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"Inputs.Upload":    {level.First, inShards, verbatim, notInPoolKey, copied, printed}, // never reaches the log
-	"Inputs.Region":    {level.Regions, placement, verbatim, notInPoolKey, filtered, printed},
+	"Inputs.Name":         {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Source":       {level.First, inShards, filledIn, notInPoolKey, copied, printed},
+	"Inputs.Mount":        {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Broadcast":    {level.Commands, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Upload":       {level.First, inShards, verbatim, notInPoolKey, copied, printed}, // never reaches the log
+	"Inputs.Latest":       {level.Shares, inShards, verbatim, notInPoolKey, copied, printed},
+	"Inputs.AllowMissing": {level.First, inShards, verbatim, notInPoolKey, copied, printed},    // only with Latest
+	"Inputs.Result":       {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // likewise
+	"Inputs.Region":       {level.Regions, placement, verbatim, notInPoolKey, filtered, printed},
 
 	"Split.BasePath":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Glob":               {level.First, inShards, filledIn, notInPoolKey, copied, printed},
@@ -202,10 +205,11 @@ var fieldDecisions = map[string]decision{
 	"Affinities.Weight":               {level.First, placement, verbatim, notInPoolKey, copied, printed},
 
 	// The log needs a level for it, but any client may run the job: an older one keeps its outputs.
-	"Publish.Direct": {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
-	"Publish.Latest": {level.Chains, afterRun, verbatim, notInPoolKey, homeOnly, printed},
-	"Publish.To":     {level.First, afterRun, filledIn, notInPoolKey, homeOnly, printed},
-	"Reduce.Name":    {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Publish.Direct":  {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Publish.Latest":  {level.Chains, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Publish.Outputs": {level.Shares, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Publish.To":      {level.First, afterRun, filledIn, notInPoolKey, homeOnly, printed},
+	"Reduce.Name":     {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
 	"Multiregion.Regions.Name":  {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Multiregion.Regions.Count": {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},

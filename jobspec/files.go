@@ -247,7 +247,7 @@ func quoteLines(s string, quoteLine func(string) string, cut func(string) (plain
 		if name == "" {
 			break
 		}
-		body.WriteString("${" + name + "}")
+		body.WriteString("${" + hclReference(name) + "}")
 		text.WriteString("value")
 		rest = after
 	}

@@ -88,7 +88,7 @@ func findShellLength(src []byte, name string, diags hcl.Diagnostics) *hcl.Diagno
 // unknownName returns the message and hint for an undefined name.
 func (d *decoder) unknownName(name string) (msg, hint string) {
 	root, _, _ := strings.Cut(strings.TrimSpace(name), ".")
-	if root == "param" || root == "schedule" {
+	if root == "param" || root == "schedule" || strings.TrimSpace(name) == regionReference {
 		return fmt.Sprintf("${%s} cannot be used here: it is known only when a run starts", name),
 			`it may be used in strings of config, env, meta, source, glob, publish and the content of files, ` +
 				`as in "report-${schedule.date}"`

@@ -3,6 +3,7 @@ package jobspec
 import (
 	"fmt"
 
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -14,6 +15,8 @@ func (b *block) input() sheaf.Input {
 	b.stringArg("region", &in.Region)
 	b.boolArg("broadcast", &in.Broadcast)
 	b.boolArg("upload", &in.Upload)
+	b.boolArg("latest", &in.Latest)
+	b.boolArg("allow_missing", &in.AllowMissing)
 	b.reportUnknown()
 	return in
 }
@@ -32,11 +35,23 @@ func (c *checker) inputs(inputs []sheaf.Input) {
 			c.fail(path+".upload", fmt.Sprintf("source %s is not a path on this machine, so it cannot be uploaded", quoted(in.Source)), "",
 				"leave out upload")
 		}
+		c.latestInput(path, in)
 		c.mountPath(path+".mount", "mount", in.Mount, "/input")
 		names = append(names, in.Name)
 	}
 	c.unique("inputs", "input", names)
 	c.uniqueVariables("inputs", "input", names)
+}
+
+// latestInput checks the settings for a source to which jobs publish.
+func (c *checker) latestInput(path string, in sheaf.Input) {
+	switch kind := scheme(in.Source); {
+	case in.Latest && kind != "" && kind != "file" && kind != "upload" && !schemes.IsBucket(in.Source):
+		c.fail(path+".latest", fmt.Sprintf("latest needs a place to which jobs publish, and source is a %s:// URL", kind),
+			"a bucket or a directory", "leave latest out")
+	case in.AllowMissing && !in.Latest:
+		c.fail(path+".allow_missing", "allow_missing applies only to an input with latest", "", "add latest = true, or leave it out")
+	}
 }
 
 // uniqueVariables checks that no two names lead to the same variable of the task.
@@ -59,5 +74,7 @@ func (w *writer) input(in sheaf.Input) {
 	w.stringArg("region", in.Region, "")
 	w.boolArg("broadcast", in.Broadcast, false)
 	w.boolArg("upload", in.Upload, false)
+	w.boolArg("latest", in.Latest, false)
+	w.boolArg("allow_missing", in.AllowMissing, false)
 	w.close()
 }

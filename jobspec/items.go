@@ -149,6 +149,9 @@ func (c *checker) isItemVariable(name string) bool {
 
 // hclReference returns a reference as it is written in HCL: a column whose name is not an identifier is in brackets.
 func hclReference(name string) string {
+	if name == sheaf.RegionReference {
+		return regionReference
+	}
 	column, ok := sheaf.ReferredColumn(name)
 	if !ok || hclsyntax.ValidIdentifier(column) {
 		return name

@@ -100,6 +100,10 @@ func (b *block) job(j *sheaf.Job) {
 		in.startTemplateArg("to", &j.Publish.To)
 		in.boolArg("latest", &j.Publish.Latest)
 		in.boolArg("direct", &j.Publish.Direct)
+		var outputs []string
+		if in.stringListArg("outputs", &outputs); outputs != nil {
+			j.Publish.Outputs = &outputs
+		}
 		in.reportUnknown()
 	})
 	inherited := b.shell(j, nil) // it sets the paths at which a reduce reads

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/cron"
@@ -109,6 +110,27 @@ func (c *checker) publish(j *sheaf.Job) {
 		c.fail("publish.direct", "direct applies only to buckets", "", "publish to s3:// or gs://, or leave direct out")
 	case len(j.Outputs) == 0:
 		c.fail("publish", "there is no output to publish", "", "add an output block, or leave publish out")
+	case j.Publish.IsSelective():
+		c.publishedOutputs(j)
+	}
+}
+
+// publishedOutputs checks the list of the outputs to publish.
+func (c *checker) publishedOutputs(j *sheaf.Job) {
+	var known []string
+	for _, o := range j.Results() {
+		known = append(known, o.Name)
+	}
+	switch {
+	case len(*j.Publish.Outputs) == 0:
+		c.fail("publish.outputs", "outputs is empty", "", "name the outputs to publish, or leave publish out")
+	case j.Publish.Direct:
+		c.fail("publish.outputs", "direct sends all outputs to the bucket, so outputs cannot hold any back", "", "leave direct out")
+	}
+	for i, name := range *j.Publish.Outputs {
+		if !slices.Contains(known, name) {
+			c.fail(fmt.Sprintf("publish.outputs[%d]", i), "the job has no output "+quoted(name), "", didYouMean(name, known))
+		}
 	}
 }
 
@@ -151,6 +173,9 @@ func (w *writer) lifecycleBlocks(j *sheaf.Job, inherited *sheaf.Task) {
 		w.startTemplateArg("to", j.Publish.To)
 		w.boolArg("latest", j.Publish.Latest, false)
 		w.boolArg("direct", j.Publish.Direct, false)
+		if j.Publish.IsSelective() {
+			w.stringListArg("outputs", *j.Publish.Outputs)
+		}
 		w.close()
 	}
 	if r := j.Reduce; r != nil {

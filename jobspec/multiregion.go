@@ -35,18 +35,6 @@ func multiregionDefaults(j *sheaf.Job, isSet func(string) bool) {
 	}
 }
 
-// uploadedFile returns the path of a file of a job's tasks that is an upload, or "".
-func uploadedFile(j *sheaf.Job) string {
-	for _, t := range j.Tasks() {
-		for _, f := range t.Files {
-			if _, _, ok := sheaf.CutUpload(f.Source); ok {
-				return f.Path
-			}
-		}
-	}
-	return ""
-}
-
 func (c *checker) multiregion(j *sheaf.Job) {
 	m := j.Multiregion
 	if len(m.Regions) == 0 {
@@ -87,30 +75,9 @@ func (c *checker) multiregion(j *sheaf.Job) {
 		c.fail("count", fmt.Sprintf("count is %d, and the regions have %d partitions together", j.Count, total), "",
 			"leave count out of the job")
 	}
-	if j.Split != nil && j.Split.Combine != nil && len(j.Inputs) > len(j.InputsIn(j.Inputs[0].Region)) {
-		c.fail("split.combine", "combine does not work for inputs of different regions yet", "",
+	if j.Split != nil && j.Split.Combine != nil && len(shard.InputRegions(j)) > 1 {
+		c.fail("split.combine", "combine does not work for inputs of different regions", "",
 			"give all inputs the same region, or leave region out of all of them")
-	}
-	if j.Reuse {
-		c.fail("reuse", "reuse does not work over several regions yet", "", "leave out reuse or multiregion")
-	}
-	if name := uploadedFile(j); name != "" {
-		c.fail("multiregion", fmt.Sprintf("file %q is too large for a run over several regions, whose files may have %d KiB together",
-			name, MaxFileBytes>>10), "",
-			"let the task or its setup download the file, or leave out multiregion")
-	} else if len(j.Uploads()) > 0 || slices.ContainsFunc(j.Inputs, func(in sheaf.Input) bool { return in.Upload }) {
-		c.fail("multiregion", "an upload belongs to one region, so a run over several regions cannot read it", "",
-			"copy the files to a bucket, or leave out multiregion")
-	}
-	for i, in := range j.Inputs {
-		if in.Broadcast {
-			c.fail(fmt.Sprintf("inputs[%d].broadcast", i), "broadcast inputs (-with) do not work over several regions yet", "",
-				"leave out multiregion, and submit the job to each region")
-		}
-		if _, _, result := sheaf.CutResult(in.Source); result {
-			c.fail(fmt.Sprintf("inputs[%d].source", i), "a run over several regions cannot read the result of another run yet", "",
-				"publish that result, and read it from there")
-		}
 	}
 }
 
@@ -126,6 +93,12 @@ func (c *checker) inputRegions(j *sheaf.Job) {
 		case !slices.ContainsFunc(j.Multiregion.Regions, func(r sheaf.RegionCount) bool { return r.Name == in.Region }):
 			c.fail(path, fmt.Sprintf("the multiregion block does not list region %s", quoted(in.Region)), "",
 				fmt.Sprintf("add region %s { } to it", quoted(in.Region)))
+		case in.Broadcast:
+			c.fail(path, fmt.Sprintf("every partition reads broadcast input %s, so its files would leave region %s", quoted(in.Name),
+				quoted(in.Region)), "", "leave out region")
+		case in.Upload || scheme(in.Source) == "upload" || scheme(in.Source) == "job":
+			c.fail(path, fmt.Sprintf("input %s is an upload or a result, and those belong to the home of the run", quoted(in.Name)), "",
+				"leave out region")
 		case j.Split == nil:
 			c.fail(path, fmt.Sprintf("every partition of a job with count reads input %s, in every region", quoted(in.Name)), "",
 				"add a split, or leave out region")

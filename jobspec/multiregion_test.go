@@ -33,14 +33,15 @@ func TestRejectedOverRegions(t *testing.T) {
 		return sheaf.Input{Name: name, Source: source, Mount: "/" + name, Region: region}
 	}
 	for want, change := range map[string]func(*sheaf.Job){
-		"reuse does not work":       func(j *sheaf.Job) { j.Reuse = true },
-		"cannot read the result":    func(j *sheaf.Job) { j.Inputs = []sheaf.Input{input("a", "job://x/out", "")} },
 		"runs in one region":        func(j *sheaf.Job) { j.Type, j.Count = sheaf.JobOps, 0 },
 		"of a job with count reads": func(j *sheaf.Job) { j.Inputs = []sheaf.Input{input("a", "s3://b/a", "eu")} },
 		"and the job has a split":   func(j *sheaf.Job) { j.Split, j.Multiregion.Regions[0].Count = &sheaf.Split{Glob: "/*"}, 1 },
-		`file "big" is too large`: func(j *sheaf.Job) {
-			digest := strings.Repeat("0", 64)
-			j.Task.Files = []sheaf.JobFile{{Path: "big", Source: sheaf.UploadURL(sheaf.DefaultNamespace, digest), SHA256: digest}}
+		"belong to the home": func(j *sheaf.Job) {
+			j.Split, j.Inputs = &sheaf.Split{Glob: "/*"}, []sheaf.Input{input("a", "job://x/out", "us")}
+		},
+		"broadcast": func(j *sheaf.Job) {
+			j.Split, j.Inputs = &sheaf.Split{Glob: "/*"}, []sheaf.Input{input("a", "s3://b/a", ""), input("b", "s3://b/b", "us")}
+			j.Inputs[1].Broadcast = true
 		},
 		"inputs of different regions": func(j *sheaf.Job) {
 			j.Split, j.Inputs = &sheaf.Split{Combine: &sheaf.Combine{}},

@@ -63,13 +63,13 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 		}
 	}
 	for _, r := range j.StartReferences() {
-		if !slices.Contains(known, r.Name) {
+		if !slices.Contains(known, r.Name) && r.Name != sheaf.RegionReference {
 			c.fail(r.Path, fmt.Sprintf("unknown reference ${%s}", r.Name), "", didYouMean(r.Name, known))
 		}
 	}
 	for i, in := range j.Inputs {
 		if _, name, _ := sheaf.CutStartReference(in.Source); j.Templated && name != "" && scheme(in.Source) == "job" {
-			c.fail(fmt.Sprintf("inputs[%d].source", i), fmt.Sprintf("the job that source names depends on ${%s}", name), "",
+			c.fail(fmt.Sprintf("inputs[%d].source", i), fmt.Sprintf("the job that source names depends on ${%s}", hclReference(name)), "",
 				"write the name of the job and its output")
 		}
 	}
@@ -100,6 +100,7 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 // wholeURL explains why a value of the start does not make a URL: it is escaped, so that it stays in the job's folder.
 func (c *checker) wholeURL(field, name, url, sample string) {
 	if literal, reference, _ := sheaf.CutStartReference(url); reference != "" && literal == "" && scheme(sample) == "" {
+		reference = hclReference(reference)
 		c.fail(field, fmt.Sprintf("%s begins with ${%s}, which can be only a name within a URL", name, reference), "",
 			fmt.Sprintf(`write %s = "s3://BUCKET/${%s}", or use a variable for the whole URL`, name, reference))
 	}

@@ -19,6 +19,9 @@ import (
 var runtimeRoots = map[string]bool{"partition": true, "job": true, "execution": true, "attempt": true, "node": true, "item": true,
 	"row": true, "param": true, "schedule": true}
 
+// regionReference is how a jobspec writes [sheaf.RegionReference].
+const regionReference = "job.region"
+
 // templateBuilder builds a string for [sheaf.Expand]: it keeps references and escapes the text around them. It collects the
 // text up to the next reference, because "$" and "{" in adjacent parts have a meaning together.
 type templateBuilder struct {
@@ -93,7 +96,10 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 		return d.template(path, e, t)
 	}
 	name, dotted := dottedName(ref.Traversal)
-	known := append([]string{"node.attr.…"}, sheaf.References...)
+	if name == regionReference && !strings.HasPrefix(path, "parameters[") && !isNodeCondition(path) {
+		name = sheaf.RegionReference
+	}
+	known := append([]string{"node.attr.…", regionReference}, sheaf.References...)
 	ok = sheaf.IsReference(name) || name == workdir.Reference || name == workdir.SlotReference
 	if row, isRow := rowReference(ref.Traversal); isRow {
 		name, dotted, ok = row, true, true
@@ -103,7 +109,7 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 	}
 	if start := sheaf.IsStartReference(name); start || t.startOnly {
 		known = d.startReferences(path)
-		ok = start && slices.Contains(known, name)
+		ok = start && slices.Contains(known, name) || name == sheaf.RegionReference
 	}
 	if isNodeCondition(path) {
 		known, ok = append([]string{"node.attr.…", "node.driver.…"}, sheaf.NodeProperties...), sheaf.IsNodeProperty(name)

@@ -107,7 +107,7 @@ func quoteStartTemplate(s string) string {
 		if name == "" {
 			break
 		}
-		fmt.Fprintf(&b, "${%s}", name)
+		fmt.Fprintf(&b, "${%s}", hclReference(name))
 		s = rest
 	}
 	b.WriteByte('"')

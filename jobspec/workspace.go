@@ -60,8 +60,6 @@ func (c *checker) workspace(j *sheaf.Job) {
 		c.fail(path, "a workspace cannot be used together with files that travel with the job", "", "put the files into its project")
 	case !slices.ContainsFunc(j.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }):
 		c.fail(path, "a workspace needs an output for its new and changed files", "", `add output "files" { path = "." }`)
-	case j.Multiregion != nil:
-		c.fail(path, "a workspace cannot be used with multiregion", "", "run the job in one region")
 	case w.Project != "" && w.Project == w.Shared:
 		c.fail(path+".shared", fmt.Sprintf("input %s is already the project", quoted(w.Shared)), "", "name another input")
 	case w.Items == "" && (len(w.Files) > 0 || w.Stdin != ""):

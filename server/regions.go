@@ -119,10 +119,11 @@ func (r regionService) CopyManifest(req *wire.CopyManifestRequest, st grpc.Serve
 	err := r.server.VerifyRead(st.Context())
 	if err == nil {
 		run := r.server.store.Snapshot().Run(sheaf.RunID(req.Run))
-		if run == nil || run.Spread == nil || run.Created != req.Created {
+		region, _ := federation.Caller(st.Context())
+		if run == nil || run.Spread == nil || run.Created != req.Created || !run.ListsRegion(region) {
 			err = sheaf.NotFound.New("there is no run " + req.Run + " over several regions")
 		} else {
-			err = link.SendManifest(r.server.store, run, int(req.First), st.Send)
+			err = link.SendManifest(r.server.store, run, region, int(req.First), st.Send)
 		}
 	}
 	return rpc.Status(st.Context(), err)
@@ -134,6 +135,17 @@ func (r regionService) ListInputs(req *wire.ListInputsRequest, st grpc.ServerStr
 	t, err := r.server.currentTerm()
 	if err == nil {
 		err = t.Links.List(st.Context(), region, req, st.Send)
+	}
+	return rpc.Status(st.Context(), err)
+}
+
+// ReadFromHome sends a part of an upload or a result to a region whose share names it.
+func (r regionService) ReadFromHome(req *wire.HomeInput, st grpc.ServerStreamingServer[wire.FilePiece]) error {
+	region, _ := federation.Caller(st.Context())
+	t, err := r.server.currentTerm()
+	if err == nil {
+		home := relay.Home{Snapshot: t.Snapshot(), Node: r.server.Node, Planned: t.Lister.Planned}
+		err = home.Read(st.Context(), region, req, st.Send)
 	}
 	return rpc.Status(st.Context(), err)
 }

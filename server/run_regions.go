@@ -1,12 +1,15 @@
 package server
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/server/multiregion"
 	"github.com/sheaf-run/agent/server/state"
@@ -63,6 +66,20 @@ func (s *Server) federationName() string {
 		return ""
 	}
 	return s.regions.federation.Name()
+}
+
+// RegionName returns the value of ${job.region}: the name in the federation, or without one the configured name.
+func (s *Server) RegionName() string { return cmp.Or(s.federationName(), s.config.Region) }
+
+// PreviewInRegion has another region list its inputs of a job. See [multiregion.Lister.Preview].
+func (s *Server) PreviewInRegion(
+	ctx context.Context, job *sheaf.Job, region string, first uint32, chunk func([]byte) error,
+) (*wire.ManifestSeal, error) {
+	t, err := s.currentTerm()
+	if err != nil {
+		return nil, err
+	}
+	return t.Lister.Preview(ctx, job, region, first, chunk)
 }
 
 // checkRegionsKnown rejects a new run with an unknown region, since it would wait for that region forever.

@@ -175,7 +175,10 @@ func (s *Server) reuseNodes(ctx context.Context, snap *state.Snapshot) reuse.Nod
 	finder := &outputs.GapFinder{Snapshot: snap, Node: s.Node}
 	return reuse.Nodes{
 		StdoutComplete: finder.StdoutComplete(ctx),
-		CheckTraces:    func(r *state.Run) (string, []*state.Run) { return finder.CheckTraces(ctx, r) },
+		CheckTraces:    func(runs []*state.Run) (string, []*state.Run) { return finder.CheckTraces(ctx, runs) },
+		CheckRegion: func(region string, runs []*state.Run) *wire.CheckTracesReply {
+			return finder.CheckRegion(ctx, region, runs)
+		},
 	}
 }
 

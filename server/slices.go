@@ -95,6 +95,9 @@ func (s *Server) PlanBackfill(ctx context.Context, namespace, name string, req s
 		env.HasRepairedSource = func(job *state.Standing, slice *state.Slice) bool {
 			return ctx.Err() == nil && t.Triggers.HasRepairedSource(ctx, job, slice)
 		}
+		env.IsCorrected = func(job *state.Standing, slice *state.Slice) bool {
+			return ctx.Err() == nil && t.Triggers.IsCorrected(ctx, job, slice)
+		}
 	}
 	return env.Backfill(x, req)
 }

@@ -48,7 +48,9 @@ type Job struct {
 
 // Splits reports whether the partitions come from a listing of the inputs. This is the case with a split, and with
 // reuse, which compares the data that partitions read.
-func (j *Job) Splits() bool { return j.Split != nil || j.Reuse && j.Type != JobOps }
+func (j *Job) Splits() bool {
+	return j.Split != nil || (j.Reuse || j.ReadsLatest()) && j.Type != JobOps
+}
 
 // Values of the job's enumerations.
 const (
@@ -92,6 +94,12 @@ type Input struct {
 	// Upload means that Source is on the submitter's machine. The command line uploads it and submits the upload's URL instead;
 	// servers reject a job that still has it.
 	Upload bool `json:"upload,omitempty"`
+	// Latest means that jobs publish to Source, and that the files are those of the result which its latest.json names.
+	Latest bool `json:"latest,omitempty"`
+	// AllowMissing accepts such a result although it lacks the outputs of failed partitions.
+	AllowMissing bool `json:"allow_missing,omitempty"`
+	// Result identifies that result, so that all nodes of a run read the same. Servers set it in the job that they send to nodes.
+	Result string `json:"result,omitempty"`
 }
 
 // Parallelism limits the number of concurrent executions of a run. Exactly one field is set.
@@ -166,6 +174,8 @@ type Publish struct {
 	Latest bool `json:"latest,omitempty"`
 	// Direct has nodes send their outputs to the bucket as each partition ends, and keep no copy.
 	Direct bool `json:"direct,omitempty"`
+	// Outputs, if set, names the only outputs that are published.
+	Outputs *[]string `json:"outputs,omitempty"`
 }
 
 // Reduce is a task over the merged outputs.

@@ -2,6 +2,7 @@ package sheaf
 
 import (
 	"cmp"
+	"maps"
 	"time"
 )
 
@@ -42,6 +43,17 @@ type Node struct {
 	Load float64 `json:"load,omitempty"`
 	// Bottleneck is the resource that causes most of the load: cpu, memory, disk, pids or a kind of device.
 	Bottleneck string `json:"bottleneck,omitempty"`
+}
+
+// FederationAttribute is the attribute of a node that has the name of its region in the federation. The servers set it.
+const FederationAttribute = "federation.region"
+
+// InFederation returns a copy of a node's attributes with [FederationAttribute].
+func InFederation(attributes map[string]string, region string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, attributes)
+	all[FederationAttribute] = region
+	return all
 }
 
 // HostAttribute is the attribute of a node that was started through SSH. It has the host as the user has named it.

@@ -44,6 +44,8 @@ type RunStub struct {
 	Submitter string       `json:"submitter,omitempty"` // name of the caller's token or certificate
 	Totals    *UsageTotals `json:"totals,omitempty"`    // of all attempts; absent if the run was submitted below level 8
 	Params    *Params      `json:"params,omitempty"`    // the values of its parameters
+	// Home is set in lists with shares: the run belongs to that region, and the counts are those of this one's part.
+	Home string `json:"home,omitempty"`
 }
 
 // RunSummary is a run with its progress.

@@ -1,6 +1,7 @@
 package sheaf
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,6 +24,7 @@ const ScheduledAtVariable = "SHEAF_SCHEDULED_AT"
 type StartTime struct {
 	At       time.Time
 	Previous time.Time // the scheduled time before At; zero for a job without a schedule
+	Region   string    // the name of the region that starts the job
 }
 
 // scheduleValues has the values of ${schedule.…}.
@@ -264,6 +266,9 @@ func WrongParameterValue(value string) string {
 // lookup returns the value for a reference in the text at a path.
 func (f *substituter) lookup(path, name string) string {
 	value, ok := f.values[name]
+	if name == RegionReference {
+		value, ok = cmp.Or(f.start.Region, sampleValue), true
+	}
 	for _, v := range scheduleValues {
 		if v.name != name {
 			continue

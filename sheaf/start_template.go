@@ -13,6 +13,10 @@ import (
 // startPrefixes begin the references that a start fills in.
 var startPrefixes = []string{"param.", "schedule."}
 
+// RegionReference is how a job's strings store the ${job.region} of a jobspec. No parameter can have that name, and any other prefix may
+// be plain text in the jobs of earlier versions.
+const RegionReference = "param.job.region"
+
 // IsStartReference reports whether name is that of a parameter, or of a value of the schedule.
 func IsStartReference(name string) bool {
 	return strings.HasPrefix(name, startPrefixes[0]) || strings.HasPrefix(name, startPrefixes[1])
@@ -71,7 +75,8 @@ func (j *Job) mapStrings(fn stringMapper) *Job {
 			out.Split = &s
 		}
 		if j.Publish != nil {
-			out.Publish = &Publish{To: fn("publish.to", urlString, j.Publish.To), Latest: j.Publish.Latest, Direct: j.Publish.Direct}
+			out.Publish = new(*j.Publish)
+			out.Publish.To = fn("publish.to", urlString, j.Publish.To)
 		}
 		out.Meta = mapValues("meta", plainString, j.Meta, fn)
 	}

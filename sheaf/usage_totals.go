@@ -80,5 +80,7 @@ type UsageSum struct {
 	Day       string `json:"day,omitempty"`       // in UTC, as in 2026-12-31
 	Namespace string `json:"namespace,omitempty"` // of the runs
 	Submitter string `json:"submitter,omitempty"` // of the runs
+	// Home is set if this region has done the work for the runs of another one. That region counts it too.
+	Home string `json:"home,omitempty"`
 	UsageTotals
 }

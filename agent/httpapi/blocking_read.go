@@ -120,8 +120,8 @@ func watchRun(id sheaf.RunID) func(*state.Snapshot) (uint64, <-chan struct{}) {
 	}
 }
 
-// findRun finds a run by its ID, a unique prefix of it, or its job's name, which means the latest run. It treats runs
-// that the caller may not read as missing.
+// findRun finds a run by its ID, a unique prefix of it, or its job's name, which means this region's latest run. It
+// treats runs that the caller may not read as missing.
 func findRun(s *state.Snapshot, namespace, ref string, callerACL *acl.ACL) (*state.Run, error) {
 	namespace = orDefault(namespace)
 	missing := sheaf.NotFound.Errorf("no run or job is called %q", ref).WithField("job").WithHint("`agent job list` lists the runs")
@@ -137,7 +137,8 @@ func findRun(s *state.Snapshot, namespace, ref string, callerACL *acl.ACL) (*sta
 	var found []*state.Run
 	if ref != "" {
 		for r := range s.RunsWithPrefix(ref) {
-			if r.Job.Namespace == namespace && !r.IsPack() {
+			isOtherRegionsJob := r.Share != nil && r.Job.Name == ref // its ID begins with that name
+			if r.Job.Namespace == namespace && !r.IsPack() && !isOtherRegionsJob {
 				found = append(found, r)
 			}
 			if len(found) > 3 {

@@ -42,8 +42,8 @@ func (a *API) checkoutPartition(w http.ResponseWriter, r *http.Request, in *stru
 	if described == nil || described.Remote != "" {
 		described = node
 	}
-	partition := checkout.Request{Run: run.ID, Job: run.Job, Submitted: time.UnixMilli(run.SubmittedMs + 1), Digest: run.Image,
-		Partitions: run.Counts().Total, Partition: n, Attempt: max(p.Attempt, 1), Node: described.Node}
+	partition := checkout.Request{Run: run.ID, Job: run.ResolvedJob(), Submitted: time.UnixMilli(run.SubmittedMs + 1),
+		Digest: run.Image, Partitions: run.Counts().Total, Partition: n, Attempt: max(p.Attempt, 1), Node: described.Node}
 	req := &wire.CheckoutRequest{}
 	if req.PartitionJson, err = json.Marshal(partition); err != nil {
 		return err

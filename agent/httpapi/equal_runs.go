@@ -16,7 +16,7 @@ func (a *API) unfinishedEqualRuns(job *sheaf.Job) (ids []sheaf.RunID) {
 	}
 	snap := a.Server.Snapshot()
 	for r := range snap.RunsOfJob(job.Namespace, job.Name) {
-		if r.Status.Terminal() || r.Paused() || len(r.WaitsFor) > 0 {
+		if r.Share != nil || r.Status.Terminal() || r.Paused() || len(r.WaitsFor) > 0 {
 			continue
 		}
 		filled, err := a.fillNow(job)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/agent/httpapi/proxy"
@@ -78,7 +80,11 @@ func (a *API) findHome(r *http.Request, ref string) (sheaf.RunID, string, error)
 		if err != nil {
 			return "", "", nil //nolint:nilerr // the endpoint rejects the caller
 		}
-		if local, err = findRun(snap, namespace, ref, who); err != nil {
+		local, err = findRun(snap, namespace, ref, who)
+		if share := latestShare(snap, namespace, ref); err != nil && share != nil && showsProgress(r) && who.Allows(ReadJobs, namespace) {
+			local, err = share, nil
+		}
+		if err != nil {
 			if sheaf.ClassOf(err) != sheaf.NotFound || snap.Tombstone(sheaf.RunID(ref)) != nil || !a.maySearchRegions(r, ref) {
 				return "", "", nil //nolint:nilerr // the endpoint reports it
 			}
@@ -93,6 +99,23 @@ func (a *API) findHome(r *http.Request, ref string) (sheaf.RunID, string, error)
 		return "", "", notHomeError(local)
 	}
 	return local.ID, local.Share.Home, nil
+}
+
+// latestShare returns the newest share that other regions have sent of a job, or nil.
+func latestShare(snap *state.Snapshot, namespace, name string) *state.Run {
+	for r := range snap.NewestRuns(namespace, name) {
+		if r.Share != nil && r.Share.Lists == "" {
+			return r
+		}
+	}
+	return nil
+}
+
+// showsProgress reports whether a request only asks how a run is doing. Only then may a name stand for the job of another region: a
+// script that stops "daily" or fetches its result must never get a stranger's run.
+func showsProgress(r *http.Request) bool {
+	return r.Method == http.MethodGet && (strings.HasPrefix(r.URL.Path, "/v1/partition/") && !strings.HasSuffix(r.URL.Path, "/checkout") ||
+		slices.Contains([]string{"summary", "partitions", "errors", "explain", "logs"}, path.Base(r.URL.Path)))
 }
 
 // notHomeError returns the error for a region that is considered the home of a run, but has only a share of it.

@@ -60,7 +60,10 @@ func TestOneRunInAllRegions(t *testing.T) {
 		{"GET", "/v1/jobs?name=spread", "", 200, "[]"},
 		{"GET", "/v1/job/both", "", 200, `"succeeded":4`},
 		{"GET", "/v1/job/bo", "", 200, `"id":"both"`},
-		{"GET", "/v1/job/spread", "", 200, `"id":"both"`},
+		{"GET", "/v1/job/spread/summary", "", 200, `"succeeded":4`},
+		{"GET", "/v1/job/spread", "", 404, "no run or job"}, // a name means the region's own runs, except to show progress
+		{"GET", "/v1/job/spread/results", "", 404, "no run or job"},
+		{"GET", "/v1/jobs?shares=true", "", 200, `"id":"both"`},
 		{"GET", "/v1/job/both?namespace=other", "", 404, "no run or job"},
 		{"GET", "/v1/job/both/summary", "", 200, `"succeeded":4`},
 		{"GET", "/v1/job/both/partitions?partitions=3", "", 200, `[{"index":3,"state":"succeeded"`},

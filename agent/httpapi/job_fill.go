@@ -24,7 +24,7 @@ func (a *API) fill(job *sheaf.Job, start time.Time) (*sheaf.Job, error) {
 		}
 	}
 	job = inImage
-	run, err := periodic.Fill(job, start)
+	run, err := periodic.Fill(job, start, a.Server.RegionName())
 	if err != nil || run == job {
 		return run, err
 	}

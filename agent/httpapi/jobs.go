@@ -154,7 +154,7 @@ func (a *API) plan(ctx context.Context, in *struct {
 	if job.Multiregion != nil {
 		out, err := a.planRegions(ctx, job)
 		if err == nil {
-			out.Body.Warnings = append(out.Body.Warnings, warnings...)
+			out.Body.Warnings, out.Body.Unfinished = append(out.Body.Warnings, warnings...), unfinished
 		}
 		return out, err
 	}
@@ -175,6 +175,11 @@ func (a *API) planLocal(job *sheaf.Job) (api.PlanReply, error) {
 	if err != nil {
 		return api.PlanReply{}, err
 	}
+	return a.planPlacement(job, reads), nil
+}
+
+// planPlacement is planLocal for a job whose inputs exist. reads are the runs whose results it reads in this region.
+func (a *API) planPlacement(job *sheaf.Job, reads []sheaf.RunID) api.PlanReply {
 	got := a.Server.DryRun(*job)
 	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Slots(*job), Reads: reads,
 		Warnings: missingMounts(job, a.Server.Snapshot())}
@@ -198,7 +203,7 @@ func (a *API) planLocal(job *sheaf.Job) (api.PlanReply, error) {
 	if full > 0 && full == got.Feasible {
 		out.Warnings = append(out.Warnings, "the devices that it needs are in use by other runs: it waits for its turn")
 	}
-	return out, nil
+	return out
 }
 
 func (a *API) listRuns(ctx context.Context, in *struct {
@@ -218,7 +223,7 @@ func (a *API) listRuns(ctx context.Context, in *struct {
 		headers.NextToken = next
 		return &Body[[]sheaf.RunStub]{headers, page}, err
 	}
-	q := runlist.Query{Namespace: orDefault(in.Namespace), Name: in.Name, Search: in.Search}
+	q := runlist.Query{Namespace: orDefault(in.Namespace), Name: in.Name, Search: in.Search, Shares: in.Shares}
 	stubs := func(runs iter.Seq[*state.Run]) iter.Seq[sheaf.RunStub] {
 		return func(yield func(sheaf.RunStub) bool) {
 			for r := range runs {

@@ -20,6 +20,7 @@ type RunsParams struct {
 	Name      string `query:"name" maxLength:"64" doc:"name of the job"`
 	Search    string `query:"search" maxLength:"128" doc:"only runs whose ID or job name contains this, in any case"`
 	Status    string `query:"status" enum:"unfinished,succeeded,failed,cancelled" doc:"only runs with this status"`
+	Shares    bool   `query:"shares" doc:"also the parts that this region runs for other regions"`
 }
 
 // includes reports whether the caller's list has runs of a namespace and a status.
@@ -44,7 +45,7 @@ func (a *API) readRuns(ctx context.Context, p RunsParams, prefix, expression str
 	if err != nil {
 		return err
 	}
-	q := runlist.Query{Namespace: orDefault(p.Namespace), Name: p.Name, Prefix: prefix, Search: p.Search}
+	q := runlist.Query{Namespace: orDefault(p.Namespace), Name: p.Name, Prefix: prefix, Search: p.Search, Shares: p.Shares}
 	match := func(*state.Run) (bool, error) { return true, nil }
 	if filter != nil {
 		// A filter must not see runs that its caller may not read: its errors would reveal them.

@@ -28,6 +28,10 @@ func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanRe
 	if err := a.Server.CheckMultiregionLevel(); err != nil {
 		return nil, err
 	}
+	_, reads, err := a.Server.Snapshot().Pinned(*job)
+	if err != nil {
+		return nil, err
+	}
 	m := job.Multiregion
 	regions := make([]api.PlanRegion, len(m.Regions))
 	ctx, cancel := context.WithTimeout(ctx, planTimeout)
@@ -41,7 +45,7 @@ func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanRe
 	if !m.HasShares() && job.Split == nil {
 		estimateShares(regions, job.Count)
 	}
-	out := api.PlanReply{Regions: regions, Warnings: missingMounts(job, a.Server.Snapshot())}
+	out := api.PlanReply{Regions: regions, Reads: reads, Warnings: missingMounts(job, a.Server.Snapshot())}
 	for _, r := range regions {
 		if r.Problem == "" {
 			out.Eligible += r.Eligible
@@ -111,7 +115,7 @@ func (a *API) planInRegion(ctx context.Context, r *api.PlanRegion, share *sheaf.
 		if err := a.quotaRejection(share, true); err != nil {
 			return api.PlanReply{}, err
 		}
-		return a.planLocal(share)
+		return a.planPlacement(share, nil), nil
 	}
 	body, err := json.Marshal(share)
 	if err != nil {
@@ -166,7 +170,7 @@ func (a *API) planForRegion(home string, body io.Reader) (api.PlanReply, error) 
 	if reason := a.shareRejection(home, share); reason != "" {
 		return api.PlanReply{Refuses: reason}, nil
 	}
-	return a.planLocal(share)
+	return a.planPlacement(share, nil), nil
 }
 
 // estimateShares spreads partitions over the regions in proportion to their free slots.

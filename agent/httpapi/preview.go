@@ -1,22 +1,22 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
+
+	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/reuse"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// maxDiff bounds the manifest to compare with earlier runs: about two million files.
-const maxDiff = 64 << 20
 
 // preview has a client that can read the inputs split them as a run would.
 func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
@@ -40,8 +40,9 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if parsed, err = a.fillNow(parsed); err != nil {
 		return err
 	}
+	diffsRegions := req.Diff && a.Regions != nil && slices.ContainsFunc(parsed.Inputs, func(in sheaf.Input) bool { return in.Region != "" })
 	for _, in := range parsed.Inputs {
-		if in.Region != "" && (a.Regions == nil || in.Region != a.Regions.Name()) {
+		if !diffsRegions && in.Region != "" && (a.Regions == nil || in.Region != a.Regions.Name()) {
 			return sheaf.Invalid.Errorf("cannot preview input %q here: only region %s may read it", in.Name, in.Region).
 				WithField("input.region").WithHint("`agent input preview` has each region list its inputs")
 		}
@@ -53,41 +54,20 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return err
 	}
-	pinned, reads, err := a.Server.Snapshot().Pinned(*parsed)
-	if err != nil {
-		return err
+	if diffsRegions {
+		return a.diffRegions(r.Context(), w, parsed)
 	}
-	job, err := json.Marshal(pinned)
-	if err != nil {
-		return fmt.Errorf("encode job: %w", err)
-	}
-	node, err := a.Server.FindReader(parsed)
-	if err != nil {
-		return err
-	}
-	previewReq := &wire.PreviewRequest{JobJson: job, Limit: uint32(max(req.Limit, 0)), Manifest: req.Diff,
+	previewReq := &wire.PreviewRequest{Limit: uint32(max(req.Limit, 0)), Manifest: req.Diff,
 		Brief: strings.Contains(in.Prefer, api.PreferMinimal), Pieces: true}
 	if previewReq.Rows, err = previewRows(table); err != nil {
 		return err
 	}
-	for _, run := range state.Granted(parsed, reads) {
-		grant, err := a.Server.Grant(node, run)
-		if err != nil {
-			return err
-		}
-		previewReq.Reads, previewReq.Grants = append(previewReq.Reads, string(run)), append(previewReq.Grants, grant)
-	}
-	conn, err := a.Server.Node(node)
+	node, stream, err := a.startPreview(r.Context(), parsed, previewReq)
 	if err != nil {
 		return err
 	}
-	stream, err := conn.Preview(r.Context(), previewReq)
-	if err != nil {
-		return nodeError(node, err)
-	}
 	out := newNDJSONWriter(w)
-	var manifest [][]byte
-	size := 0
+	var manifest plannedManifest
 	for {
 		reply, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -97,13 +77,9 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 			return out.finish(nodeError(node, err))
 		}
 		if chunk := reply.GetChunk(); chunk != nil {
-			size += len(chunk)
-			if size > maxDiff {
-				return out.finish(sheaf.TooLarge.New("the manifest is too large to compare").WithField("diff").
-					WithLimitf("%d bytes", maxDiff).
-					WithHint("plan without -diff"))
+			if err := manifest.add(chunk); err != nil {
+				return out.finish(err)
 			}
-			manifest = append(manifest, chunk)
 			continue
 		}
 		if piece := reply.GetPiece(); piece != nil {
@@ -113,11 +89,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 			continue
 		}
 		if reply.GetTotal() != nil && req.Diff {
-			err := a.Server.Diff(r.Context(), *parsed, manifest, func(l reuse.Line) error {
-				return out.write(api.PreviewLine{Diff: &api.DiffLine{First: l.First, Last: l.Last, From: l.From, MadeAs: l.FromFirst,
-					Reasons: l.Reasons}})
-			})
-			if err != nil {
+			if err := a.writeDiff(r.Context(), out, parsed, manifest); err != nil {
 				return out.finish(err)
 			}
 		}
@@ -138,4 +110,42 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 			return nil // the caller disconnected
 		}
 	}
+}
+
+// startPreview sends a request for a job to a node that can read its inputs.
+func (a *API) startPreview(
+	ctx context.Context, job *sheaf.Job, req *wire.PreviewRequest,
+) (sheaf.NodeID, grpc.ServerStreamingClient[wire.PreviewReply], error) {
+	listed := *job
+	if !req.Manifest { // only fingerprints depend on the task, whose uploads may be in another region
+		listed.Task, listed.Reduce = sheaf.Task{}, nil
+	}
+	pinned, reads, err := a.Server.Snapshot().Pinned(listed)
+	if err != nil {
+		return "", nil, err
+	}
+	pinned.Task, pinned.Reduce = job.Task, job.Reduce
+	if req.JobJson, err = json.Marshal(pinned); err != nil {
+		return "", nil, fmt.Errorf("encode job: %w", err)
+	}
+	node, err := a.Server.FindReader(job)
+	if err != nil {
+		return "", nil, err
+	}
+	for _, run := range state.Granted(job, reads) {
+		grant, err := a.Server.Grant(node, run)
+		if err != nil {
+			return "", nil, err
+		}
+		req.Reads, req.Grants = append(req.Reads, string(run)), append(req.Grants, grant)
+	}
+	conn, err := a.Server.Node(node)
+	if err != nil {
+		return "", nil, err
+	}
+	stream, err := conn.Preview(ctx, req)
+	if err != nil {
+		return "", nil, nodeError(node, err)
+	}
+	return node, stream, nil
 }

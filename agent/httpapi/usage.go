@@ -66,7 +66,7 @@ func (p UsageParams) sum(daily []*state.DailyUsage, today int64, readable func(n
 		if int64(u.Day) < first || int64(u.Day) > last || !selected || !readable(u.Namespace) {
 			continue
 		}
-		var key sheaf.UsageSum
+		key := sheaf.UsageSum{Home: u.Home}
 		if by["day"] {
 			key.Day = formatDay(u.Day)
 		}
@@ -82,7 +82,8 @@ func (p UsageParams) sum(daily []*state.DailyUsage, today int64, readable func(n
 		sums[index[key]].Add(u.Totals)
 	}
 	slices.SortFunc(sums, func(a, b sheaf.UsageSum) int {
-		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Submitter, b.Submitter))
+		return cmp.Or(cmp.Compare(a.Home, b.Home), cmp.Compare(a.Day, b.Day), cmp.Compare(a.Namespace, b.Namespace),
+			cmp.Compare(a.Submitter, b.Submitter))
 	})
 	return sums, nil
 }

@@ -190,7 +190,7 @@ func openInputs(list []sheaf.Input, sources source.Config) (inputs []stage.Input
 		}
 	}
 	for _, in := range list {
-		src, err := source.Open(in.Source, sources)
+		src, err := source.OpenInput(in, sources)
 		if err != nil {
 			closeAll()
 			return nil, nil, fmt.Errorf("open input %q: %w", in.Name, err)

@@ -38,10 +38,10 @@ func (c *Core) cancelUnstarted(e *Execution) {
 }
 
 // StageFailed reports why the directories of e could not be created.
-func (c *Core) StageFailed(e *Execution, kind sheaf.FailureKind, msg string) {
+func (c *Core) StageFailed(e *Execution, outcome sheaf.Outcome, kind sheaf.FailureKind, msg string) {
 	c.expectPhase(e, Staging)
 	e.Result = newResult(e)
-	e.Result.fail(sheaf.OutcomeFailed, kind, msg)
+	e.Result.fail(outcome, kind, msg)
 	if e.Stop == StopEvicted {
 		e.Result.evict(e)
 	}

@@ -65,7 +65,7 @@ func (d *runData) ensureInputs() *inputs {
 
 // hasRemoteInputs reports whether a job has inputs that must be fetched.
 func hasRemoteInputs(job *sheaf.Job) bool {
-	return slices.ContainsFunc(job.Inputs, func(i sheaf.Input) bool { return sheaf.Origin(i.Source) != "" })
+	return slices.ContainsFunc(job.Inputs, func(i sheaf.Input) bool { return i.Latest || sheaf.Origin(i.Source) != "" })
 }
 
 // readsWholeInputs reports whether each partition of a job gets all files of its inputs.
@@ -89,7 +89,7 @@ func (in *inputs) open(job *sheaf.Job, from source.Config) ([]stage.Input, error
 	var list []stage.Input
 	var sources []source.Source
 	for _, i := range job.Inputs {
-		src, err := source.Open(i.Source, from.For(job.Namespace))
+		src, err := source.OpenInput(i, from.For(job.Namespace))
 		if err != nil {
 			for _, s := range sources {
 				err = errors.Join(err, s.Close())

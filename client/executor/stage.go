@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/executor/uplink"
+	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/source"
@@ -41,7 +42,7 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 	if full != nil {
 		own, req.Broadcasts = full.CutBroadcasts(job)
 		isRows := job.Split.Columns() != nil && job.Split.Listed == nil
-		if !isRows || job.Reuse { // other rows read all inputs as they are
+		if job.Split != nil && !isRows || job.Reuse { // other rows and counts read all inputs as they are
 			req.Shard, req.Whole = own, false
 			if isRows && job.Split.Batched() {
 				req.Shard.Data = own.Data[:1] // the other rows have no files
@@ -99,9 +100,11 @@ func (s *stager) stage(x *execution.Execution) {
 			case errors.Is(err, source.ErrCredentials) && s.cfg.HasShell && !s.cfg.Transient: // each further item would fail too
 				s.loop.Fail(err)
 			case errors.Is(err, sandbox.ErrOutputs):
-				s.loop.Core.StageFailed(x, sheaf.FailOutput, withHint(err))
+				s.loop.Core.StageFailed(x, sheaf.OutcomeFailed, sheaf.FailOutput, withHint(err))
+			case errors.Is(err, results.ErrHomeUnreachable): // a cut link must not use up the attempts of the task
+				s.loop.Core.StageFailed(x, sheaf.OutcomeLost, sheaf.FailStage, withHint(err))
 			default:
-				s.loop.Core.StageFailed(x, sheaf.FailStage, withHint(err))
+				s.loop.Core.StageFailed(x, sheaf.OutcomeFailed, sheaf.FailStage, withHint(err))
 			}
 		})
 	})

@@ -1,16 +1,19 @@
 package merge
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -118,7 +121,7 @@ func (m *Merge) write(ctx context.Context, dest publish.Destination, head *wire.
 	if err != nil {
 		return nil, err
 	}
-	manifest, err := m.Store.OpenMerged(m.Attempt)
+	manifest, err := m.openPublished()
 	if err != nil {
 		return nil, err
 	}
@@ -135,6 +138,7 @@ func (m *Merge) write(ctx context.Context, dest publish.Destination, head *wire.
 		Run: m.Run, Job: m.Job.Name, Generation: m.Generation, Attempt: m.Attempt, Result: hex.EncodeToString(req.Digest),
 		Missing: head.GetMissing(), Submitted: submitted, Params: m.Job.Params(), Manifest: manifest, Open: m.open, Dir: m.Dir,
 		Holders: holders, Node: m.Node, Copy: m.copyObject, IsDirect: m.Job.Publish.Direct,
+		Outputs: m.Job.PublishedOutputs(), MakeFolders: m.Job.Publish.IsSelective(),
 		OnCorrupt: func(p sheaf.Part, reason string) {
 			if p.Node == m.Node {
 				run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
@@ -146,6 +150,27 @@ func (m *Merge) write(ctx context.Context, dest publish.Destination, head *wire.
 		return nil, fmt.Errorf("publish to %s: %w", m.Job.Publish.To, err)
 	}
 	return req, nil
+}
+
+// openPublished returns the lines of the merged manifest that are to be published. Nothing else reaches the destination.
+func (m *Merge) openPublished() (*os.File, error) {
+	merged, err := m.Store.OpenMerged(m.Attempt)
+	if err != nil || !m.Job.Publish.IsSelective() {
+		return merged, err
+	}
+	defer merged.Close()
+	selected, err := os.CreateTemp(m.Dir, "published-*")
+	if err != nil {
+		return nil, fmt.Errorf("select the outputs to publish: %w", err)
+	}
+	err = cmp.Or(os.Remove(selected.Name()), output.CopyOutputs(selected, merged, *m.Job.Publish.Outputs...))
+	if err == nil {
+		_, err = selected.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("select the outputs to publish: %w", err), selected.Close())
+	}
+	return selected, nil
 }
 
 // discard deletes the files that this attempt has written.

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -36,6 +38,7 @@ type location struct {
 	partition int
 	attempt   uint32
 	token     []byte
+	share     string // if set, the output is at the home of this share, and node is the keeper
 }
 
 // page is one list of outputs from the servers.
@@ -83,10 +86,14 @@ func (x *result) locate(ctx context.Context, partition int, refresh bool) (locat
 	if !hasEvenColumns(outs) {
 		return location{}, fmt.Errorf("the servers' list of outputs of run %s has columns of different lengths", x.run)
 	}
-	if n == 0 {
+	p := page{0, math.MaxInt, time.Now(), outs}
+	switch {
+	case outs.Share != "":
+	case n == 0:
 		return location{}, x.lostError(partition)
+	default:
+		p.first, p.last = partition, int(outs.Partition[n-1])
 	}
-	p := page{partition, int(outs.Partition[n-1]), time.Now(), outs}
 	if len(x.pages.list) == maxPages {
 		x.pages.list = x.pages.list[1:]
 	}
@@ -105,11 +112,15 @@ func (x *result) lostError(partition int) error {
 // locateInPage returns the location of a partition from a list that may contain it.
 func (x *result) locateInPage(p page, partition int) (location, error) {
 	outs := p.outs
+	if outs.Share != "" {
+		return keeperOf(outs), nil
+	}
 	i, found := slices.BinarySearch(outs.Partition, uint32(partition))
 	if !found || int(outs.Node[i]) >= len(outs.Nodes) {
 		return location{}, x.lostError(partition)
 	}
-	loc := location{sheaf.NodeID(outs.Nodes[outs.Node[i]]), x.run, partition, outs.Attempt[i], outs.GetToken()}
+	loc := location{node: sheaf.NodeID(outs.Nodes[outs.Node[i]]), run: x.run, partition: partition, attempt: outs.Attempt[i],
+		token: outs.GetToken()}
 	if len(outs.MadeBy) > 0 && outs.MadeBy[i] > 0 {
 		producer := int(outs.MadeBy[i]) - 1
 		if producer >= len(outs.Runs) {
@@ -124,50 +135,91 @@ func (x *result) locateInPage(p page, partition int) (location, error) {
 
 // open reads a part of a merged file from an offset on.
 func (x *result) open(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
-	return p.Open(offset, length, func(offset, length int64) (io.ReadCloser, error) { return x.openFile(ctx, f, p, offset, length) })
+	var whole *wire.WholePart
+	if offset == 0 && length == 0 {
+		whole = &wire.WholePart{Sha256: p.SHA256}
+	}
+	return p.Open(offset, length, func(offset, length int64) (io.ReadCloser, error) {
+		return x.openFile(ctx, fileRange{f, p, offset, length, whole})
+	})
 }
 
-// openFile reads a partition's file from an offset on, here or on the node that has it.
-func (x *result) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
+// fileRange is a range of a partition's file. Length 0 reaches to its end.
+type fileRange struct {
+	file           *sheaf.File
+	part           sheaf.Part
+	offset, length int64
+	whole          *wire.WholePart // if set, other nodes may read the same
+}
+
+// openFile reads a range, here or on the node that has it.
+func (x *result) openFile(ctx context.Context, want fileRange) (io.ReadCloser, error) {
 	timeout := unreachableTimeout
-	if f == packFile {
+	if want.file == packFile {
 		timeout = uploadTimeout
 	}
 	r, err := retryFor(ctx, timeout, func(refresh bool) (io.ReadCloser, error) {
-		loc, err := x.locate(ctx, p.Partition, refresh)
+		loc, err := x.locate(ctx, want.part.Partition, refresh)
 		if err != nil {
 			return nil, err
 		}
-		return x.read(ctx, loc, f, p, offset, length)
+		return x.read(ctx, loc, want)
 	})
 	if r, ok := r.(*remoteFile); ok {
 		r.resume = func(done int64) (io.ReadCloser, error) {
-			if length > 0 && done == length {
+			if want.length > 0 && done == want.length {
 				return nil, io.EOF
 			}
-			return x.openFile(ctx, f, p, offset+done, max(0, length-done))
+			rest := want
+			rest.offset, rest.length = want.offset+done, max(0, want.length-done)
+			return x.openFile(ctx, rest)
 		}
 	}
 	return r, err
 }
 
-func (x *result) read(ctx context.Context, loc location, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
+func (x *result) read(ctx context.Context, loc location, want fileRange) (io.ReadCloser, error) {
+	f, p, name := want.file, want.part, cmp.Or(want.part.Path, want.file.Path)
+	if loc.share != "" {
+		return asReader(x.readFromHome(ctx, loc, &wire.HomeInput{Whole: want.whole, File: &wire.ReadFileRequest{Partition: uint32(p.Partition),
+			Attempt: p.Attempt, Path: []byte(name), Offset: uint64(want.offset), Length: uint64(want.length)}}))
+	}
 	if loc.attempt != p.Attempt {
 		return nil, sheaf.Unavailable.Errorf("partition %d of run %s was made again, and its result has changed", p.Partition, x.run).
 			WithHint("submit the job again: it reads the newest result")
 	}
-	name := cmp.Or(p.Path, f.Path)
 	if loc.node == x.reader.Node {
 		st, err := x.reader.Stores(loc.run)
 		if err != nil {
 			return nil, err
 		}
-		return st.OpenFile(store.Key{Partition: loc.partition, Attempt: loc.attempt}, f.Output, name, offset, length)
+		return st.OpenFile(store.Key{Partition: loc.partition, Attempt: loc.attempt}, f.Output, name, want.offset, want.length)
 	}
-	return x.readFromPeer(ctx, loc, f.Output, name, offset, length)
+	return x.readFromPeer(ctx, loc, f.Output, name, want.offset, want.length)
 }
 
 func (x *result) readFromPeer(ctx context.Context, loc location, output, name string, offset, length int64) (io.ReadCloser, error) {
+	req := &wire.ReadFileRequest{Run: string(loc.run), Partition: uint32(loc.partition), Attempt: loc.attempt,
+		Output: output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)}
+	return asReader(x.openStream(ctx, loc, func(ctx context.Context, peer wire.NodesClient) (pieceStream, error) {
+		return peer.ReadFile(ctx, req)
+	}))
+}
+
+type pieceStream = grpc.ServerStreamingClient[wire.FilePiece]
+
+// asReader keeps a nil pointer from becoming a reader.
+func asReader(r *remoteFile, err error) (io.ReadCloser, error) {
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// openStream makes a call to the node of a location.
+func (x *result) openStream(
+	ctx context.Context, loc location, call func(context.Context, wire.NodesClient) (pieceStream, error),
+) (*remoteFile, error) {
 	peer, done, err := x.reader.Peer(loc.node)
 	if err != nil {
 		return nil, unreachableError{err}
@@ -177,8 +229,7 @@ func (x *result) readFromPeer(ctx context.Context, loc location, output, name st
 		cancel()
 		done()
 	}}
-	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: string(loc.run), Partition: uint32(loc.partition), Attempt: loc.attempt,
-		Output: output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
+	stream, err := call(ctx, peer)
 	if err != nil {
 		r.release()
 		return nil, nodeError(loc.node, err)
@@ -219,7 +270,7 @@ func (r *remoteFile) fill() error {
 
 func (r *remoteFile) Read(b []byte) (int, error) {
 	for r.next == nil && len(r.rest) == 0 {
-		if isUnreachable(r.err) {
+		if isUnreachable(r.err) && r.resume != nil {
 			r.next, r.err = r.resume(r.offset)
 			if r.err == nil {
 				break

@@ -56,7 +56,7 @@ func (r *Reader) Open(rawURL string) (source.Source, error) {
 		return nil, sheaf.Invalid.Errorf("source %q does not name an output of a job", rawURL).WithField("source").
 			WithHint("write job://NAME/OUTPUT")
 	}
-	x := &result{reader: r, run: sheaf.RunID(run)}
+	x := &result{reader: r, run: sheaf.RunID(run), output: name}
 	return merged.New(merged.Config{Output: name, Manifest: x.manifest, Open: x.open, FetchShared: x.sharedFetcher(x.open)}), nil
 }
 
@@ -64,6 +64,7 @@ func (r *Reader) Open(rawURL string) (source.Source, error) {
 type result struct {
 	reader   *Reader
 	run      sheaf.RunID
+	output   string
 	pages    pageCache
 	activity swarm.Activity
 }
@@ -91,6 +92,9 @@ func (x *result) queryOutputs(ctx context.Context, req *wire.ReadOutputsRequest)
 	if err != nil {
 		return nil, rpcError("find the result of run "+string(x.run), err)
 	}
+	if out.Share != "" && req.Result {
+		return x.describeAtHome(ctx, keeperOf(out))
+	}
 	return out, nil
 }
 
@@ -107,6 +111,9 @@ func (x *result) cachedManifest(ctx context.Context) (path string, release func(
 	sealed, err := x.queryOutputs(ctx, &wire.ReadOutputsRequest{Result: true})
 	if err != nil {
 		return "", nil, err
+	}
+	if sealed.Share != "" {
+		return x.manifestFromHome(ctx, sealed)
 	}
 	digest := hex.EncodeToString(sealed.GetSealedDigest())
 	return x.reader.Cache.Get(ctx, cache.NewKey("", "sha256:"+digest, cache.UnknownSize), func(ctx context.Context, w io.Writer) error {

@@ -57,6 +57,9 @@ func (x *result) describe(ctx context.Context, f *sheaf.File) (*swarm.File, erro
 		if err != nil {
 			return nil, err
 		}
+		if loc.share != "" { // the keeper serves it
+			return nil, errors.ErrUnsupported
+		}
 		_, _ = fmt.Fprintln(key, loc.run, p.SHA256, p.Offset, p.Size) // never fails
 		file.Parts = append(file.Parts, swarm.Part{Start: start, Size: p.Size, Run: loc.run, IsLocal: loc.node == x.reader.Node})
 		start += p.Size

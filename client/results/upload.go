@@ -39,9 +39,9 @@ func (r *Reader) OpenUpload(rawURL string) (source.Source, error) {
 	return &cache.Source{Source: files, URL: rawURL, Scope: sheaf.UploadURL(namespace, ""), ByContent: true, Cache: r.Cache}, nil
 }
 
-// openPack reads a range of a pack; length 0 reads to its end.
-func (u *upload) openPack(ctx context.Context, n int, offset, length int64) (io.ReadCloser, error) {
-	r, err := u.openFile(ctx, packFile, sheaf.Part{Partition: n, Attempt: 1}, offset, length)
+// openPack reads a range of a pack; length 0 reads to its end. whole is as in [fileRange].
+func (u *upload) openPack(ctx context.Context, n int, offset, length int64, whole *wire.WholePart) (io.ReadCloser, error) {
+	r, err := u.openFile(ctx, fileRange{packFile, sheaf.Part{Partition: n, Attempt: 1}, offset, length, whole})
 	if err != nil && ctx.Err() == nil {
 		if !isUnreachable(err) {
 			u.verify(ctx, n)
@@ -64,7 +64,11 @@ func (u *upload) open(ctx context.Context, _ *sheaf.File, p sheaf.Part, offset, 
 	if length == 0 {
 		length = p.Size - offset
 	}
-	return u.openPack(ctx, p.Partition, p.Offset+offset, length)
+	var whole *wire.WholePart
+	if offset == 0 && length == p.Size {
+		whole = &wire.WholePart{Offset: uint64(p.Offset), Length: uint64(p.Size), Sha256: p.SHA256}
+	}
+	return u.openPack(ctx, p.Partition, p.Offset+offset, length, whole)
 }
 
 func (u *upload) corrupt(ctx context.Context, f *sheaf.File, p sheaf.Part) error {
@@ -79,7 +83,13 @@ func (u *upload) verify(ctx context.Context, n int) {
 	if err != nil {
 		return
 	}
-	if r, err := u.readFromPeer(ctx, loc, packFile.Output, packFile.Path, 0, 0); err == nil {
+	var r io.ReadCloser
+	if loc.share != "" {
+		r, err = u.read(ctx, loc, fileRange{file: packFile, part: sheaf.Part{Partition: n, Attempt: 1}})
+	} else {
+		r, err = u.readFromPeer(ctx, loc, packFile.Output, packFile.Path, 0, 0)
+	}
+	if err == nil {
 		_, _ = io.Copy(io.Discard, r) // fails if the pack is corrupt
 		_ = r.Close()
 	}
@@ -120,7 +130,7 @@ func (u *upload) writeManifest(ctx context.Context, to io.Writer) error {
 }
 
 func (u *upload) readIndex(ctx context.Context, n int, digest pack.Digest) (*pack.Index, error) {
-	r, err := u.openPack(ctx, n, 0, 0)
+	r, err := u.openPack(ctx, n, 0, 0, &wire.WholePart{Sha256: hex.EncodeToString(digest[:])})
 	if err != nil {
 		return nil, err
 	}

@@ -57,10 +57,16 @@ func previewManifest(ctx context.Context, req *wire.PreviewRequest, job *sheaf.J
 	manifest := shard.NewWriter(func(c shard.Chunk) error {
 		return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Chunk{Chunk: c.Data}})
 	})
+	first := int(req.GetFirstPartition())
+	manifest.StartAt(first)
 	if manifest.Prints, err = split.Fingerprinter(ctx, job, sources, false); err != nil {
 		return stats, err
 	}
-	if stats, err = split.List(ctx, job, split.InlineRows(job, req.GetRows()), sources, manifest.Add); err != nil {
+	stats, err = split.List(ctx, job, split.InlineRows(job, req.GetRows()), sources, func(v *shard.View) error {
+		v.Index += first
+		return manifest.Add(v)
+	})
+	if err != nil {
 		return stats, err
 	}
 	_, _, err = manifest.Close()

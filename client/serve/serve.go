@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/swarm"
 	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
@@ -58,6 +59,8 @@ type Source struct {
 	FreeSpace func() (int64, error)
 	// Swarm has the files that this node shares with their other readers.
 	Swarm *swarm.Peer
+	// Results fetches the inputs of shares for other nodes.
+	Results *results.Reader
 	// Destinations configures where this node may publish its outputs.
 	Destinations publish.Config
 

@@ -28,3 +28,13 @@ func listWithBroadcasts(ctx context.Context, job *sheaf.Job, rows Rows, sources 
 	stats.Warnings = append(stats.Warnings, listed.Warnings...)
 	return stats, err
 }
+
+// broadcastIdentities returns the identities of a job's broadcast inputs in one of its shards, by name.
+func broadcastIdentities(job *sheaf.Job, v *shard.View) map[string]string {
+	_, atoms := v.CutBroadcasts(len(job.Broadcasts()))
+	identities := map[string]string{}
+	for i := range atoms {
+		identities[atoms[i].Input] = atoms[i].Identity()
+	}
+	return identities
+}

@@ -45,7 +45,7 @@ func newLocator(job *sheaf.Job, sources source.Config) *locator {
 	}
 	for _, in := range job.WithoutBroadcasts().Inputs {
 		located := &locatedInput{Input: in}
-		if scheme, _, _ := strings.Cut(in.Source, "://"); scheme == "job" || scheme == "upload" {
+		if scheme, _, _ := strings.Cut(in.Source, "://"); !in.Latest && (scheme == "job" || scheme == "upload") {
 			s, _ := source.Open(in.Source, sources) // the listing reports the error
 			if cached, ok := s.(*cache.Source); ok {
 				located.stored, _ = cached.Source.(*merged.Source)

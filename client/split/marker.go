@@ -23,7 +23,7 @@ func TriggerDigest(ctx context.Context, job *sheaf.Job, input string, sources so
 	if i < 0 || job.Trigger == nil || job.Trigger.When == "" {
 		return Digest(ctx, job, input, sources)
 	}
-	if _, _, result := sheaf.CutResult(job.Inputs[i].Source); result {
+	if _, _, result := sheaf.CutResult(job.Inputs[i].Source); result || job.Inputs[i].Latest {
 		return Digest(ctx, job, input, sources)
 	}
 	src, err := source.Open(job.Inputs[i].Source, sources)

@@ -72,11 +72,14 @@ func (u *Upload) Do(ctx context.Context) error {
 	return err
 }
 
-func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal) error {
+func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal) (err error) {
+	if seal.Results, err = resolveLatest(ctx, u.Job, u.Sources); err != nil {
+		return err
+	}
+	job := u.Job.WithResults(seal.Results)
 	w := shard.NewWriter(sp.add)
 	w.StartAt(u.First)
 	if u.Job.Reuse {
-		var err error
 		if w.Prints, err = Fingerprinter(ctx, u.Job, u.Sources, u.Level < level.Traces); err != nil {
 			return err
 		}
@@ -84,7 +87,10 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 	var large shard.Largest
 	locator := newLocator(u.Job, u.Sources)
 	defer locator.close()
-	stats, err := List(ctx, u.Job, u.Rows, u.Sources, func(v *shard.View) error {
+	stats, err := List(ctx, job, u.Rows, u.Sources, func(v *shard.View) error {
+		if v.Index == 0 && u.Level >= level.Shares {
+			seal.Broadcasts = broadcastIdentities(job, v)
+		}
 		v.Index += u.First
 		locator.add(ctx, v)
 		large.Add(v.Index, v.Bytes)

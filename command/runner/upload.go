@@ -27,10 +27,6 @@ func (r *Runner) markUploads(job *sheaf.Job) error {
 		if in.Region != "" || !strings.HasPrefix(in.Source, "file:") { // the files of a region stay there
 			continue
 		}
-		if job.Multiregion != nil {
-			return exit.Usagef("job %q runs in several regions, so its input %q cannot be uploaded\n"+
-				"copy it to a bucket; if the nodes have that path, add -shared-fs", job.Name, in.Name)
-		}
 		job.Inputs[i].Upload = true
 	}
 	return nil

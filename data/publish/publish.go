@@ -70,6 +70,7 @@ type Manifest struct {
 
 	Submitted time.Time     `json:"submitted,omitzero"` // when the run was submitted
 	Params    *sheaf.Params `json:"params,omitempty"`   // the values of its parameters
+	Outputs   []string      `json:"outputs,omitempty"`  // their names, also of those without files; absent up to 0.8.0
 }
 
 // File is a line of the list.

@@ -2,6 +2,7 @@ package publish
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -49,9 +50,12 @@ type Input struct {
 	Attempt    uint32
 	Submitted  time.Time
 	Params     *sheaf.Params
-	Missing    uint32    // partitions without an output
-	Result     string    // digest of Manifest, hex
-	Manifest   io.Reader // the merged manifest: JSON lines of sheaf.File
+	Outputs    []string // the names of those in Manifest
+	// MakeFolders gives each output a directory even if it has no files, where the destination has directories.
+	MakeFolders bool
+	Missing     uint32    // partitions without an output
+	Result      string    // digest of Manifest, hex
+	Manifest    io.Reader // the merged manifest: JSON lines of sheaf.File
 	// Open returns the content of a part of a merged file.
 	Open func(ctx context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error)
 	// OnCorrupt is called for a part whose content does not match its digest.
@@ -92,6 +96,9 @@ func Write(ctx context.Context, p Destination, in Input) (root string, err error
 	} else if w.written, err = w.writeByHolders(ctx); err == nil {
 		err = w.writeFiles(ctx, listWriter)
 	}
+	if err == nil {
+		err = w.makeFolders()
+	}
 	if err != nil {
 		return "", err
 	}
@@ -99,6 +106,15 @@ func Write(ctx context.Context, p Destination, in Input) (root string, err error
 		return "", fmt.Errorf("spool the list of files: %w", err)
 	}
 	return root, w.writeManifest(ctx, root, spool)
+}
+
+func (w *writer) makeFolders() (err error) {
+	if dir, ok := w.dest.(*dirDestination); ok && !dir.packed && w.in.MakeFolders {
+		for _, name := range w.in.Outputs {
+			err = cmp.Or(err, dir.makeDirs(path.Join(w.dir, outputsName, name)))
+		}
+	}
+	return err
 }
 
 // writeManifest writes the list of files and the manifest that refers to it.
@@ -116,7 +132,7 @@ func (w *writer) writeManifest(ctx context.Context, root string, list *os.File) 
 	m := Manifest{
 		Format: format, Run: in.Run, Job: in.Job, Generation: in.Generation, Attempt: in.Attempt, Files: w.count, Bytes: w.bytes,
 		List: w.relative(name), ListSHA256: hex.EncodeToString(w.hash.Sum(nil)), Result: in.Result, Missing: in.Missing,
-		Submitted: in.Submitted, Params: in.Params,
+		Submitted: in.Submitted, Params: in.Params, Outputs: in.Outputs,
 	}
 	if root != "" {
 		m.Car, m.Root = w.relative(path.Join(w.dir, carName)), root

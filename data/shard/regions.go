@@ -12,6 +12,7 @@ import (
 // InputRegions returns the regions that split the inputs of a job, in the order of their partitions. Each one splits only its own inputs.
 // "" stands for the inputs that every region can read; the home splits them.
 func InputRegions(job *sheaf.Job) []string {
+	job = job.WithoutBroadcasts()
 	if len(job.Inputs) == 0 || job.Split != nil && job.Split.Columns() != nil { // every partition gets all inputs
 		return []string{""}
 	}
@@ -24,20 +25,25 @@ func InputRegions(job *sheaf.Job) []string {
 	return regions
 }
 
-// ListingJob returns a job that only splits the inputs of a region. Whether an empty split is allowed is decided once all inputs are
-// listed.
+// ListingJob returns a job that only splits the inputs of a region, and adds the broadcast ones to their shards. Whether an empty split is
+// allowed is decided once all inputs are listed.
 func ListingJob(job *sheaf.Job, region string) *sheaf.Job {
 	clone, split := *job, *job.Split
 	split.AllowEmpty = true
-	if split.BasePath == "" && split.Combine == nil && len(job.Inputs) > 1 {
+	if split.BasePath == "" && split.Combine == nil && len(job.WithoutBroadcasts().Inputs) > 1 {
 		split.BasePath = "/" // the default for several inputs, although the region may list only one
 	}
-	clone.Split, clone.Inputs, clone.Multiregion = &split, job.InputsIn(region), nil
+	clone.Split, clone.Multiregion = &split, nil
+	clone.Inputs = append(job.WithoutBroadcasts().InputsIn(region), job.Broadcasts()...)
+	clone.Constraints = slices.DeleteFunc(slices.Clone(job.Constraints), func(c sheaf.Constraint) bool {
+		return c.Attribute == "${node.region}" // a region that is to run no task may still have to list
+	})
 	return &clone
 }
 
 // CheckRegions returns an error if the split of an otherwise valid job cannot work, because each region splits its inputs separately.
 func CheckRegions(job *sheaf.Job) *sheaf.Error {
+	job = job.WithoutBroadcasts()
 	regions := InputRegions(job)
 	if job.Split == nil || len(regions) == 1 {
 		return nil

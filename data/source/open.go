@@ -34,6 +34,17 @@ func Open(rawURL string, cfg Config) (Source, error) {
 	return openFile(path, cfg)
 }
 
+// OpenInput is [Open] for an input of a job.
+func OpenInput(in sheaf.Input, cfg Config) (Source, error) {
+	switch {
+	case !in.Latest:
+		return Open(in.Source, cfg)
+	case cfg.Published == nil:
+		return nil, sheaf.Unsupported.New("published results cannot be read here")
+	}
+	return cfg.Published.Open(in)
+}
+
 // OpenLocal opens a directory or file of this machine, wherever it is.
 func OpenLocal(path string) (Source, error) {
 	path, err := hostpath.Abs(path)

@@ -147,6 +147,9 @@ type Config struct {
 	// Unfollowed has the absolute paths of a local pipeline's results and state. Links that lead into or above them are not followed.
 	Unfollowed []string
 
+	// Published reads the inputs with latest. It may be nil.
+	Published Published
+
 	// Others has the openers of all other schemes.
 	Others map[string]Opener
 
@@ -166,6 +169,14 @@ func (c Config) For(namespace string) Config {
 		return c
 	}
 	return c.PerNamespace(namespace)
+}
+
+// Published reads results that jobs have published.
+type Published interface {
+	// Open opens the result of an input with latest.
+	Open(in sheaf.Input) (Source, error)
+	// Resolve returns the value of [sheaf.Input.Result] for such an input.
+	Resolve(ctx context.Context, in sheaf.Input) (string, error)
 }
 
 // Opener opens the source at a URL of one scheme.

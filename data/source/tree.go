@@ -37,7 +37,7 @@ type treeSegment struct {
 func OpenTree(inputs []sheaf.Input, cfg Config) (*Tree, error) {
 	t := &Tree{inputs: inputs}
 	for _, in := range inputs {
-		s, err := Open(in.Source, cfg)
+		s, err := OpenInput(in, cfg)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("open input %q: %w", in.Name, err), t.Close())
 		}

@@ -17,7 +17,7 @@ type region struct {
 }
 
 const clientSettings = `
-drivers = ["exec", "mock", "wasm"]
+drivers = ["exec", "mock", "wasm", "containerd"]
 resources {
   cpu    = 1000
   memory = "16GiB"

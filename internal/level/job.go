@@ -10,6 +10,10 @@ import (
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	feature = regionalFeature(j)
+	if feature != "" {
+		return Shares, feature
+	}
 	if slices.ContainsFunc(j.Tasks(), func(t *sheaf.Task) bool { return t.IsContainer() && t.Config[sheaf.ShellArgument] != nil }) {
 		return Scripts, "jobs with shell in an image"
 	}
@@ -78,6 +82,36 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 		return Regions, "runs over several regions"
 	}
 	return First, ""
+}
+
+// regionalFeature names a feature of the job that requires [Shares], or returns "".
+func regionalFeature(j *sheaf.Job) string {
+	switch {
+	case j.ReadsLatest():
+		return "inputs with latest"
+	case j.Publish.IsSelective():
+		return "jobs that publish only some outputs"
+	case j.Templated && slices.ContainsFunc(j.StartReferences(), func(r sheaf.StartReference) bool { return r.Name == sheaf.RegionReference }):
+		return "jobs with ${job.region}"
+	case j.Multiregion != nil && j.Reuse:
+		return "runs over several regions with reuse"
+	case j.Multiregion != nil && SharesFeature(j) != "":
+		return SharesFeature(j)
+	}
+	return ""
+}
+
+// SharesFeature names a feature that requires [Shares] if the job is that of a share, or returns "".
+func SharesFeature(j *sheaf.Job) string {
+	switch {
+	case len(j.Uploads()) > 0:
+		return "runs over several regions with uploads"
+	case slices.ContainsFunc(j.Inputs, func(in sheaf.Input) bool { return strings.HasPrefix(in.Source, "job://") }):
+		return "runs over several regions that read the results of others"
+	case len(j.Broadcasts()) > 0 || j.Task.Workspace != nil:
+		return "runs over several regions with broadcast inputs or a workspace"
+	}
+	return ""
 }
 
 // chainsFeature names a feature of the job that requires [Chains], or returns "".

@@ -107,7 +107,8 @@ func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
 		"Servers/Register", "Servers/Session", "Servers/PutManifest", "Servers/ReadManifest", "Servers/ReadOutputs", "Servers/SealResult",
 		"Servers/ReadSecrets", "Servers/FindHolder", "Servers/FindCheckpoint", "Servers/DrainSelf", "Servers/LeaderTerm",
 		"Nodes/Push", "Nodes/ReadRecords", "Nodes/ReadFile", "Nodes/ReadResult", "Relays/ReadRecords", "Relays/ReadFile",
-		"Servers/ReportMerge", "Nodes/Publish", "Nodes/Swarm", "Nodes/ReadShared", "Nodes/Probe",
+		"Servers/ReportMerge", "Nodes/Publish", "Nodes/Swarm", "Nodes/ReadShared", "Nodes/Probe", "Servers/ReadFromHome",
+		"Nodes/ReadFromHome",
 	} {
 		clients["/sheaf.wire.v1."+m] = true
 	}

@@ -190,7 +190,7 @@ func (x DrainSelfRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DrainSelfRequest_Step.Descriptor instead.
 func (DrainSelfRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{61, 0}
+	return file_wire_proto_rawDescGZIP(), []int{63, 0}
 }
 
 // Executions lists executions of one run as ranges: element i of the columns stands for the partitions first[i] ..
@@ -1382,11 +1382,12 @@ type Hello struct {
 	BootId        string                 `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	Queued        []*Executions          `protobuf:"bytes,4,rep,name=queued,proto3" json:"queued,omitempty"`
 	Executing     []*Executions          `protobuf:"bytes,5,rep,name=executing,proto3" json:"executing,omitempty"`
-	Finished      []*Executions          `protobuf:"bytes,6,rep,name=finished,proto3" json:"finished,omitempty"`       // ended and durable, but not acknowledged
-	Kept          []string               `protobuf:"bytes,7,rep,name=kept,proto3" json:"kept,omitempty"`               // runs with stored data; the server responds with RunEnd for deleted ones
-	Created       []uint64               `protobuf:"varint,8,rep,packed,name=created,proto3" json:"created,omitempty"` // for a region: the index at which the home registered each of kept
-	Manifest      [][]byte               `protobuf:"bytes,9,rep,name=manifest,proto3" json:"manifest,omitempty"`       // for a region: the root of the manifest of each of kept, if it has one
-	Level         uint32                 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`           // for a region: the highest level that its leader supports; 0 before level 4
+	Finished      []*Executions          `protobuf:"bytes,6,rep,name=finished,proto3" json:"finished,omitempty"`                   // ended and durable, but not acknowledged
+	Kept          []string               `protobuf:"bytes,7,rep,name=kept,proto3" json:"kept,omitempty"`                           // runs with stored data; the server responds with RunEnd for deleted ones
+	Created       []uint64               `protobuf:"varint,8,rep,packed,name=created,proto3" json:"created,omitempty"`             // for a region: the index at which the home registered each of kept
+	Manifest      [][]byte               `protobuf:"bytes,9,rep,name=manifest,proto3" json:"manifest,omitempty"`                   // for a region: the root of the manifest of each of kept, if it has one
+	Level         uint32                 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`                       // for a region: the highest level that its leader supports; 0 before level 4
+	LogLevel      uint32                 `protobuf:"varint,11,opt,name=log_level,json=logLevel,proto3" json:"log_level,omitempty"` // for a region: the level of its log; 0 from leaders that support less than level 21
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1487,6 +1488,13 @@ func (x *Hello) GetManifest() [][]byte {
 func (x *Hello) GetLevel() uint32 {
 	if x != nil {
 		return x.Level
+	}
+	return 0
+}
+
+func (x *Hello) GetLogLevel() uint32 {
+	if x != nil {
+		return x.LogLevel
 	}
 	return 0
 }
@@ -2002,6 +2010,8 @@ type RunRate struct {
 	Slots         uint32                 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`    // number of its executions that fit concurrently, measured or computed
 	Blocked       string                 `protobuf:"bytes,4,opt,name=blocked,proto3" json:"blocked,omitempty"` // from a region: why none of its nodes can take partitions of the run at present, or empty
 	Width         *Width                 `protobuf:"bytes,5,opt,name=width,proto3" json:"width,omitempty"`
+	Busy          uint32                 `protobuf:"varint,6,opt,name=busy,proto3" json:"busy,omitempty"`       // from a region: the slots that are taken, by any run
+	Waiting       uint32                 `protobuf:"varint,7,opt,name=waiting,proto3" json:"waiting,omitempty"` // from a region: its partitions that have not started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2069,6 +2079,20 @@ func (x *RunRate) GetWidth() *Width {
 		return x.Width
 	}
 	return nil
+}
+
+func (x *RunRate) GetBusy() uint32 {
+	if x != nil {
+		return x.Busy
+	}
+	return 0
+}
+
+func (x *RunRate) GetWaiting() uint32 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
 }
 
 // Width says what limits the slots of a run with unstated resources.
@@ -3378,18 +3402,21 @@ func (x *ManifestChunk) GetNode() string {
 
 // ManifestSeal completes a manifest.
 type ManifestSeal struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	SplitAttempt  uint32                 `protobuf:"varint,2,opt,name=split_attempt,json=splitAttempt,proto3" json:"split_attempt,omitempty"`
-	Chunks        uint32                 `protobuf:"varint,3,opt,name=chunks,proto3" json:"chunks,omitempty"`
-	Partitions    uint32                 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	Root          []byte                 `protobuf:"bytes,5,opt,name=root,proto3" json:"root,omitempty"`    // sha256 over the chunks' sha256, in order
-	Bytes         uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"` // total size of all atoms
-	Warnings      []string               `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	Session       uint64                 `protobuf:"varint,8,opt,name=session,proto3" json:"session,omitempty"`
-	Node          string                 `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`
-	ImageDigest   string                 `protobuf:"bytes,10,opt,name=image_digest,json=imageDigest,proto3" json:"image_digest,omitempty"` // of the image or module, if the node resolved it; reuse needs it before placement
-	Largest       []uint32               `protobuf:"varint,11,rep,packed,name=largest,proto3" json:"largest,omitempty"`                    // partitions with far more bytes than the mean, ascending; they are placed first
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Run          string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	SplitAttempt uint32                 `protobuf:"varint,2,opt,name=split_attempt,json=splitAttempt,proto3" json:"split_attempt,omitempty"`
+	Chunks       uint32                 `protobuf:"varint,3,opt,name=chunks,proto3" json:"chunks,omitempty"`
+	Partitions   uint32                 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	Root         []byte                 `protobuf:"bytes,5,opt,name=root,proto3" json:"root,omitempty"`    // sha256 over the chunks' sha256, in order
+	Bytes        uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"` // total size of all atoms
+	Warnings     []string               `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Session      uint64                 `protobuf:"varint,8,opt,name=session,proto3" json:"session,omitempty"`
+	Node         string                 `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`
+	ImageDigest  string                 `protobuf:"bytes,10,opt,name=image_digest,json=imageDigest,proto3" json:"image_digest,omitempty"` // of the image or module, if the node resolved it; reuse needs it before placement
+	Largest      []uint32               `protobuf:"varint,11,rep,packed,name=largest,proto3" json:"largest,omitempty"`                    // partitions with far more bytes than the mean, ascending; they are placed first
+	// These need level 21. Their keys are the names of inputs.
+	Results       map[string]string `protobuf:"bytes,12,rep,name=results,proto3" json:"results,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`       // what latest.json has named, as in sheaf.Input.Result
+	Broadcasts    map[string]string `protobuf:"bytes,13,rep,name=broadcasts,proto3" json:"broadcasts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the identities of broadcast inputs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3497,6 +3524,20 @@ func (x *ManifestSeal) GetImageDigest() string {
 func (x *ManifestSeal) GetLargest() []uint32 {
 	if x != nil {
 		return x.Largest
+	}
+	return nil
+}
+
+func (x *ManifestSeal) GetResults() map[string]string {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *ManifestSeal) GetBroadcasts() map[string]string {
+	if x != nil {
+		return x.Broadcasts
 	}
 	return nil
 }
@@ -4296,13 +4337,16 @@ type Outputs struct {
 	// For a merge from the first partition on, in a separate first message: a run whose sealed result is identical to
 	// the result of this merge. The sealed_* fields and the token are of that run. A node that cannot get its manifest
 	// continues to read, and merges.
-	Unchanged     string `protobuf:"bytes,15,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
-	Files         uint64 `protobuf:"varint,16,opt,name=files,proto3" json:"files,omitempty"`                                  // number of its files
-	Bytes         uint64 `protobuf:"varint,17,opt,name=bytes,proto3" json:"bytes,omitempty"`                                  // total size of its files
-	Missing       uint32 `protobuf:"varint,18,opt,name=missing,proto3" json:"missing,omitempty"`                              // with publish: the failed partitions that the job tolerates
-	SubmittedMs   int64  `protobuf:"varint,19,opt,name=submitted_ms,json=submittedMs,proto3" json:"submitted_ms,omitempty"`   // with publish: when the run was submitted, in cluster time
-	Created       uint64 `protobuf:"varint,20,opt,name=created,proto3" json:"created,omitempty"`                              // with publish: the index of that entry, which orders the runs of one millisecond
-	PublishGrant  []byte `protobuf:"bytes,21,opt,name=publish_grant,json=publishGrant,proto3" json:"publish_grant,omitempty"` // with publish, for the node of the active merge: a data token for Nodes.Publish
+	Unchanged    string `protobuf:"bytes,15,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	Files        uint64 `protobuf:"varint,16,opt,name=files,proto3" json:"files,omitempty"`                                  // number of its files
+	Bytes        uint64 `protobuf:"varint,17,opt,name=bytes,proto3" json:"bytes,omitempty"`                                  // total size of its files
+	Missing      uint32 `protobuf:"varint,18,opt,name=missing,proto3" json:"missing,omitempty"`                              // with publish: the failed partitions that the job tolerates
+	SubmittedMs  int64  `protobuf:"varint,19,opt,name=submitted_ms,json=submittedMs,proto3" json:"submitted_ms,omitempty"`   // with publish: when the run was submitted, in cluster time
+	Created      uint64 `protobuf:"varint,20,opt,name=created,proto3" json:"created,omitempty"`                              // with publish: the index of that entry, which orders the runs of one millisecond
+	PublishGrant []byte `protobuf:"bytes,21,opt,name=publish_grant,json=publishGrant,proto3" json:"publish_grant,omitempty"` // with publish, for the node of the active merge: a data token for Nodes.Publish
+	// Not empty: the upload or result belongs to the home of this share. Nothing else is set but keeper and token.
+	Share         string `protobuf:"bytes,22,opt,name=share,proto3" json:"share,omitempty"`
+	Keeper        string `protobuf:"bytes,23,opt,name=keeper,proto3" json:"keeper,omitempty"` // the node that fetches it for the whole region; see HomeInput
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4484,6 +4528,184 @@ func (x *Outputs) GetPublishGrant() []byte {
 	return nil
 }
 
+func (x *Outputs) GetShare() string {
+	if x != nil {
+		return x.Share
+	}
+	return ""
+}
+
+func (x *Outputs) GetKeeper() string {
+	if x != nil {
+		return x.Keeper
+	}
+	return ""
+}
+
+// HomeInput requests a part of an upload or a result that the job of a share names. It passes from the reader to the node that keeps
+// such data for the region, from there to the region's leader, and from there to the home's.
+type HomeInput struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Run    string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`       // the share; between regions, the run of the home
+	Source string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"` // the URL of an upload, or the run that a job:// of the share names
+	Output string                 `protobuf:"bytes,3,opt,name=output,proto3" json:"output,omitempty"` // of a result
+	// Without one of the next two, the reply is an encoded Outputs, as for a ReadOutputsRequest with result.
+	Manifest      []byte           `protobuf:"bytes,4,opt,name=manifest,proto3" json:"manifest,omitempty"` // the digest of the result: send the lines of the output
+	File          *ReadFileRequest `protobuf:"bytes,5,opt,name=file,proto3" json:"file,omitempty"`         // its run and output do not count; the partition of an upload is the number of a pack
+	Whole         *WholePart       `protobuf:"bytes,6,opt,name=whole,proto3" json:"whole,omitempty"`       // for the keeper: what to keep for other readers of the file
+	Keeper        string           `protobuf:"bytes,7,opt,name=keeper,proto3" json:"keeper,omitempty"`     // for the region's leader: the caller
+	Created       uint64           `protobuf:"varint,8,opt,name=created,proto3" json:"created,omitempty"`  // for the home: the index at which it has registered the run
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HomeInput) Reset() {
+	*x = HomeInput{}
+	mi := &file_wire_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HomeInput) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HomeInput) ProtoMessage() {}
+
+func (x *HomeInput) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HomeInput.ProtoReflect.Descriptor instead.
+func (*HomeInput) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *HomeInput) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *HomeInput) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *HomeInput) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
+func (x *HomeInput) GetManifest() []byte {
+	if x != nil {
+		return x.Manifest
+	}
+	return nil
+}
+
+func (x *HomeInput) GetFile() *ReadFileRequest {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
+func (x *HomeInput) GetWhole() *WholePart {
+	if x != nil {
+		return x.Whole
+	}
+	return nil
+}
+
+func (x *HomeInput) GetKeeper() string {
+	if x != nil {
+		return x.Keeper
+	}
+	return ""
+}
+
+func (x *HomeInput) GetCreated() uint64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+// WholePart is a range of a file whose digest is known.
+type WholePart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Offset        uint64                 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	Length        uint64                 `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"` // 0 means to the end
+	Sha256        string                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WholePart) Reset() {
+	*x = WholePart{}
+	mi := &file_wire_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WholePart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WholePart) ProtoMessage() {}
+
+func (x *WholePart) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WholePart.ProtoReflect.Descriptor instead.
+func (*WholePart) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *WholePart) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *WholePart) GetLength() uint64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *WholePart) GetSha256() string {
+	if x != nil {
+		return x.Sha256
+	}
+	return ""
+}
+
 // MergeReport is what a merge or a reduce has to say about other nodes. It replaces the previous report of its run.
 type MergeReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4496,7 +4718,7 @@ type MergeReport struct {
 
 func (x *MergeReport) Reset() {
 	*x = MergeReport{}
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4508,7 +4730,7 @@ func (x *MergeReport) String() string {
 func (*MergeReport) ProtoMessage() {}
 
 func (x *MergeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4521,7 +4743,7 @@ func (x *MergeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeReport.ProtoReflect.Descriptor instead.
 func (*MergeReport) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{49}
+	return file_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *MergeReport) GetAttempt() *ReadOutputsRequest {
@@ -4555,7 +4777,7 @@ type NodeError struct {
 
 func (x *NodeError) Reset() {
 	*x = NodeError{}
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4567,7 +4789,7 @@ func (x *NodeError) String() string {
 func (*NodeError) ProtoMessage() {}
 
 func (x *NodeError) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4580,7 +4802,7 @@ func (x *NodeError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeError.ProtoReflect.Descriptor instead.
 func (*NodeError) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{50}
+	return file_wire_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeError) GetNode() string {
@@ -4605,7 +4827,7 @@ type MergeReportReply struct {
 
 func (x *MergeReportReply) Reset() {
 	*x = MergeReportReply{}
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4839,7 @@ func (x *MergeReportReply) String() string {
 func (*MergeReportReply) ProtoMessage() {}
 
 func (x *MergeReportReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4852,7 @@ func (x *MergeReportReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeReportReply.ProtoReflect.Descriptor instead.
 func (*MergeReportReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{51}
+	return file_wire_proto_rawDescGZIP(), []int{53}
 }
 
 type SealResultRequest struct {
@@ -4651,7 +4873,7 @@ type SealResultRequest struct {
 
 func (x *SealResultRequest) Reset() {
 	*x = SealResultRequest{}
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4663,7 +4885,7 @@ func (x *SealResultRequest) String() string {
 func (*SealResultRequest) ProtoMessage() {}
 
 func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4676,7 +4898,7 @@ func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultRequest.ProtoReflect.Descriptor instead.
 func (*SealResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{52}
+	return file_wire_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SealResultRequest) GetRun() string {
@@ -4758,7 +4980,7 @@ type SealResultResponse struct {
 
 func (x *SealResultResponse) Reset() {
 	*x = SealResultResponse{}
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4770,7 +4992,7 @@ func (x *SealResultResponse) String() string {
 func (*SealResultResponse) ProtoMessage() {}
 
 func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4783,7 +5005,7 @@ func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultResponse.ProtoReflect.Descriptor instead.
 func (*SealResultResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{53}
+	return file_wire_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SealResultResponse) GetVerdict() Verdict {
@@ -4805,7 +5027,7 @@ type ReadSecretsRequest struct {
 
 func (x *ReadSecretsRequest) Reset() {
 	*x = ReadSecretsRequest{}
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4817,7 +5039,7 @@ func (x *ReadSecretsRequest) String() string {
 func (*ReadSecretsRequest) ProtoMessage() {}
 
 func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4830,7 +5052,7 @@ func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ReadSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{54}
+	return file_wire_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReadSecretsRequest) GetRun() string {
@@ -4863,7 +5085,7 @@ type ReadSecretsResponse struct {
 
 func (x *ReadSecretsResponse) Reset() {
 	*x = ReadSecretsResponse{}
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4875,7 +5097,7 @@ func (x *ReadSecretsResponse) String() string {
 func (*ReadSecretsResponse) ProtoMessage() {}
 
 func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4888,7 +5110,7 @@ func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ReadSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{55}
+	return file_wire_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReadSecretsResponse) GetSecrets() []*SecretValue {
@@ -4910,7 +5132,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4922,7 +5144,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4935,7 +5157,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{56}
+	return file_wire_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SecretValue) GetName() string {
@@ -4973,7 +5195,7 @@ type FindHolderRequest struct {
 
 func (x *FindHolderRequest) Reset() {
 	*x = FindHolderRequest{}
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4985,7 +5207,7 @@ func (x *FindHolderRequest) String() string {
 func (*FindHolderRequest) ProtoMessage() {}
 
 func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4998,7 +5220,7 @@ func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderRequest.ProtoReflect.Descriptor instead.
 func (*FindHolderRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{57}
+	return file_wire_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FindHolderRequest) GetNode() string {
@@ -5047,7 +5269,7 @@ type FindHolderResponse struct {
 
 func (x *FindHolderResponse) Reset() {
 	*x = FindHolderResponse{}
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5059,7 +5281,7 @@ func (x *FindHolderResponse) String() string {
 func (*FindHolderResponse) ProtoMessage() {}
 
 func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5072,7 +5294,7 @@ func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderResponse.ProtoReflect.Descriptor instead.
 func (*FindHolderResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{58}
+	return file_wire_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FindHolderResponse) GetValid() *Executions {
@@ -5109,7 +5331,7 @@ type FindCheckpointRequest struct {
 
 func (x *FindCheckpointRequest) Reset() {
 	*x = FindCheckpointRequest{}
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5121,7 +5343,7 @@ func (x *FindCheckpointRequest) String() string {
 func (*FindCheckpointRequest) ProtoMessage() {}
 
 func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5134,7 +5356,7 @@ func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*FindCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{59}
+	return file_wire_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FindCheckpointRequest) GetRun() string {
@@ -5177,7 +5399,7 @@ type FindCheckpointResponse struct {
 
 func (x *FindCheckpointResponse) Reset() {
 	*x = FindCheckpointResponse{}
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5189,7 +5411,7 @@ func (x *FindCheckpointResponse) String() string {
 func (*FindCheckpointResponse) ProtoMessage() {}
 
 func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5202,7 +5424,7 @@ func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*FindCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{60}
+	return file_wire_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FindCheckpointResponse) GetAttempt() uint32 {
@@ -5245,7 +5467,7 @@ type DrainSelfRequest struct {
 
 func (x *DrainSelfRequest) Reset() {
 	*x = DrainSelfRequest{}
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5257,7 +5479,7 @@ func (x *DrainSelfRequest) String() string {
 func (*DrainSelfRequest) ProtoMessage() {}
 
 func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5270,7 +5492,7 @@ func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfRequest.ProtoReflect.Descriptor instead.
 func (*DrainSelfRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{61}
+	return file_wire_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DrainSelfRequest) GetNode() string {
@@ -5307,7 +5529,7 @@ type DrainSelfResponse struct {
 
 func (x *DrainSelfResponse) Reset() {
 	*x = DrainSelfResponse{}
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5319,7 +5541,7 @@ func (x *DrainSelfResponse) String() string {
 func (*DrainSelfResponse) ProtoMessage() {}
 
 func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5332,7 +5554,7 @@ func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfResponse.ProtoReflect.Descriptor instead.
 func (*DrainSelfResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{62}
+	return file_wire_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DrainSelfResponse) GetDraining() bool {
@@ -5378,7 +5600,7 @@ type LeaderTermRequest struct {
 
 func (x *LeaderTermRequest) Reset() {
 	*x = LeaderTermRequest{}
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5390,7 +5612,7 @@ func (x *LeaderTermRequest) String() string {
 func (*LeaderTermRequest) ProtoMessage() {}
 
 func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5403,7 +5625,7 @@ func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermRequest.ProtoReflect.Descriptor instead.
 func (*LeaderTermRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{63}
+	return file_wire_proto_rawDescGZIP(), []int{65}
 }
 
 // LeaderTermResponse has the term of the leader that a server knows, or 0 if it knows none.
@@ -5416,7 +5638,7 @@ type LeaderTermResponse struct {
 
 func (x *LeaderTermResponse) Reset() {
 	*x = LeaderTermResponse{}
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5428,7 +5650,7 @@ func (x *LeaderTermResponse) String() string {
 func (*LeaderTermResponse) ProtoMessage() {}
 
 func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5441,7 +5663,7 @@ func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermResponse.ProtoReflect.Descriptor instead.
 func (*LeaderTermResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{64}
+	return file_wire_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LeaderTermResponse) GetTerm() uint64 {
@@ -5452,22 +5674,23 @@ func (x *LeaderTermResponse) GetTerm() uint64 {
 }
 
 type PreviewRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobJson       []byte                 `protobuf:"bytes,1,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
-	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`       // number of partitions to return in full; 0 means all
-	Manifest      bool                   `protobuf:"varint,3,opt,name=manifest,proto3" json:"manifest,omitempty"` // return the shard manifest with fingerprints instead of the partitions
-	Reads         []string               `protobuf:"bytes,4,rep,name=reads,proto3" json:"reads,omitempty"`        // runs whose results are inputs
-	Grants        [][]byte               `protobuf:"bytes,5,rep,name=grants,proto3" json:"grants,omitempty"`      // data tokens for them
-	Brief         bool                   `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`       // return only the first and last atom of each partition, and their number
-	Pieces        bool                   `protobuf:"varint,7,opt,name=pieces,proto3" json:"pieces,omitempty"`     // the caller accepts partitions in pieces
-	Rows          [][]byte               `protobuf:"bytes,8,rep,name=rows,proto3" json:"rows,omitempty"`          // the chunks of the job's table, if it has one
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	JobJson        []byte                 `protobuf:"bytes,1,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
+	Limit          uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`                                         // number of partitions to return in full; 0 means all
+	Manifest       bool                   `protobuf:"varint,3,opt,name=manifest,proto3" json:"manifest,omitempty"`                                   // return the shard manifest with fingerprints instead of the partitions
+	Reads          []string               `protobuf:"bytes,4,rep,name=reads,proto3" json:"reads,omitempty"`                                          // runs whose results are inputs
+	Grants         [][]byte               `protobuf:"bytes,5,rep,name=grants,proto3" json:"grants,omitempty"`                                        // data tokens for them
+	Brief          bool                   `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`                                         // return only the first and last atom of each partition, and their number
+	Pieces         bool                   `protobuf:"varint,7,opt,name=pieces,proto3" json:"pieces,omitempty"`                                       // the caller accepts partitions in pieces
+	Rows           [][]byte               `protobuf:"bytes,8,rep,name=rows,proto3" json:"rows,omitempty"`                                            // the chunks of the job's table, if it has one
+	FirstPartition uint32                 `protobuf:"varint,9,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"` // with manifest, as in RunSpec; from level 21
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PreviewRequest) Reset() {
 	*x = PreviewRequest{}
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5479,7 +5702,7 @@ func (x *PreviewRequest) String() string {
 func (*PreviewRequest) ProtoMessage() {}
 
 func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5492,7 +5715,7 @@ func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewRequest.ProtoReflect.Descriptor instead.
 func (*PreviewRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{65}
+	return file_wire_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PreviewRequest) GetJobJson() []byte {
@@ -5551,6 +5774,13 @@ func (x *PreviewRequest) GetRows() [][]byte {
 	return nil
 }
 
+func (x *PreviewRequest) GetFirstPartition() uint32 {
+	if x != nil {
+		return x.FirstPartition
+	}
+	return 0
+}
+
 // PreviewReply streams the partitions or the manifest's chunks, and ends with the total.
 type PreviewReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5567,7 +5797,7 @@ type PreviewReply struct {
 
 func (x *PreviewReply) Reset() {
 	*x = PreviewReply{}
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5579,7 +5809,7 @@ func (x *PreviewReply) String() string {
 func (*PreviewReply) ProtoMessage() {}
 
 func (x *PreviewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5592,7 +5822,7 @@ func (x *PreviewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReply.ProtoReflect.Descriptor instead.
 func (*PreviewReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{66}
+	return file_wire_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *PreviewReply) GetBody() isPreviewReply_Body {
@@ -5681,7 +5911,7 @@ type PreviewTotal struct {
 
 func (x *PreviewTotal) Reset() {
 	*x = PreviewTotal{}
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5693,7 +5923,7 @@ func (x *PreviewTotal) String() string {
 func (*PreviewTotal) ProtoMessage() {}
 
 func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5706,7 +5936,7 @@ func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewTotal.ProtoReflect.Descriptor instead.
 func (*PreviewTotal) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{67}
+	return file_wire_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PreviewTotal) GetPartitions() uint32 {
@@ -5771,7 +6001,7 @@ type CheckoutRequest struct {
 
 func (x *CheckoutRequest) Reset() {
 	*x = CheckoutRequest{}
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5783,7 +6013,7 @@ func (x *CheckoutRequest) String() string {
 func (*CheckoutRequest) ProtoMessage() {}
 
 func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5796,7 +6026,7 @@ func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutRequest.ProtoReflect.Descriptor instead.
 func (*CheckoutRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{68}
+	return file_wire_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CheckoutRequest) GetPartitionJson() []byte {
@@ -5840,7 +6070,7 @@ type SurveyRequest struct {
 
 func (x *SurveyRequest) Reset() {
 	*x = SurveyRequest{}
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5852,7 +6082,7 @@ func (x *SurveyRequest) String() string {
 func (*SurveyRequest) ProtoMessage() {}
 
 func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5865,7 +6095,7 @@ func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyRequest.ProtoReflect.Descriptor instead.
 func (*SurveyRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{69}
+	return file_wire_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SurveyRequest) GetJobJson() []byte {
@@ -5908,7 +6138,7 @@ type SurveyReply struct {
 
 func (x *SurveyReply) Reset() {
 	*x = SurveyReply{}
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5920,7 +6150,7 @@ func (x *SurveyReply) String() string {
 func (*SurveyReply) ProtoMessage() {}
 
 func (x *SurveyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5933,7 +6163,7 @@ func (x *SurveyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyReply.ProtoReflect.Descriptor instead.
 func (*SurveyReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{70}
+	return file_wire_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SurveyReply) GetDigest() [][]byte {
@@ -5972,7 +6202,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5984,7 +6214,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5997,7 +6227,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{71}
+	return file_wire_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReadLogRequest) GetRun() string {
@@ -6062,7 +6292,7 @@ type LogPiece struct {
 
 func (x *LogPiece) Reset() {
 	*x = LogPiece{}
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6074,7 +6304,7 @@ func (x *LogPiece) String() string {
 func (*LogPiece) ProtoMessage() {}
 
 func (x *LogPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6087,7 +6317,7 @@ func (x *LogPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPiece.ProtoReflect.Descriptor instead.
 func (*LogPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{72}
+	return file_wire_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *LogPiece) GetOffset() uint64 {
@@ -6134,7 +6364,7 @@ type ReadRecordsRequest struct {
 
 func (x *ReadRecordsRequest) Reset() {
 	*x = ReadRecordsRequest{}
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6146,7 +6376,7 @@ func (x *ReadRecordsRequest) String() string {
 func (*ReadRecordsRequest) ProtoMessage() {}
 
 func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6159,7 +6389,7 @@ func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{73}
+	return file_wire_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReadRecordsRequest) GetRun() string {
@@ -6244,7 +6474,7 @@ type ReadRecordsReply struct {
 
 func (x *ReadRecordsReply) Reset() {
 	*x = ReadRecordsReply{}
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6256,7 +6486,7 @@ func (x *ReadRecordsReply) String() string {
 func (*ReadRecordsReply) ProtoMessage() {}
 
 func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6269,7 +6499,7 @@ func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsReply.ProtoReflect.Descriptor instead.
 func (*ReadRecordsReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{74}
+	return file_wire_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ReadRecordsReply) GetPartition() uint32 {
@@ -6437,7 +6667,7 @@ type ReadTriesRequest struct {
 
 func (x *ReadTriesRequest) Reset() {
 	*x = ReadTriesRequest{}
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6449,7 +6679,7 @@ func (x *ReadTriesRequest) String() string {
 func (*ReadTriesRequest) ProtoMessage() {}
 
 func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6462,7 +6692,7 @@ func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesRequest.ProtoReflect.Descriptor instead.
 func (*ReadTriesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{75}
+	return file_wire_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ReadTriesRequest) GetRun() string {
@@ -6488,7 +6718,7 @@ type ReadTriesReply struct {
 
 func (x *ReadTriesReply) Reset() {
 	*x = ReadTriesReply{}
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6500,7 +6730,7 @@ func (x *ReadTriesReply) String() string {
 func (*ReadTriesReply) ProtoMessage() {}
 
 func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6513,7 +6743,7 @@ func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesReply.ProtoReflect.Descriptor instead.
 func (*ReadTriesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{76}
+	return file_wire_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ReadTriesReply) GetTries() []*Try {
@@ -6543,7 +6773,7 @@ type Try struct {
 
 func (x *Try) Reset() {
 	*x = Try{}
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6555,7 +6785,7 @@ func (x *Try) String() string {
 func (*Try) ProtoMessage() {}
 
 func (x *Try) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6568,7 +6798,7 @@ func (x *Try) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Try.ProtoReflect.Descriptor instead.
 func (*Try) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{77}
+	return file_wire_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Try) GetAttempt() uint32 {
@@ -6660,7 +6890,7 @@ type ReadFailedRequest struct {
 
 func (x *ReadFailedRequest) Reset() {
 	*x = ReadFailedRequest{}
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6672,7 +6902,7 @@ func (x *ReadFailedRequest) String() string {
 func (*ReadFailedRequest) ProtoMessage() {}
 
 func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6685,7 +6915,7 @@ func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFailedRequest.ProtoReflect.Descriptor instead.
 func (*ReadFailedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{78}
+	return file_wire_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReadFailedRequest) GetRun() string {
@@ -6721,7 +6951,7 @@ type FailedOutput struct {
 
 func (x *FailedOutput) Reset() {
 	*x = FailedOutput{}
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6733,7 +6963,7 @@ func (x *FailedOutput) String() string {
 func (*FailedOutput) ProtoMessage() {}
 
 func (x *FailedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6746,7 +6976,7 @@ func (x *FailedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedOutput.ProtoReflect.Descriptor instead.
 func (*FailedOutput) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{79}
+	return file_wire_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *FailedOutput) GetPartition() uint32 {
@@ -6780,7 +7010,7 @@ type ReadGapsRequest struct {
 
 func (x *ReadGapsRequest) Reset() {
 	*x = ReadGapsRequest{}
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6792,7 +7022,7 @@ func (x *ReadGapsRequest) String() string {
 func (*ReadGapsRequest) ProtoMessage() {}
 
 func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6805,7 +7035,7 @@ func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadGapsRequest.ProtoReflect.Descriptor instead.
 func (*ReadGapsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{80}
+	return file_wire_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ReadGapsRequest) GetRun() string {
@@ -6829,7 +7059,7 @@ type Gaps struct {
 
 func (x *Gaps) Reset() {
 	*x = Gaps{}
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6841,7 +7071,7 @@ func (x *Gaps) String() string {
 func (*Gaps) ProtoMessage() {}
 
 func (x *Gaps) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6854,7 +7084,7 @@ func (x *Gaps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gaps.ProtoReflect.Descriptor instead.
 func (*Gaps) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{81}
+	return file_wire_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Gaps) GetPartition() []uint32 {
@@ -6905,7 +7135,7 @@ type CheckTracesRequest struct {
 
 func (x *CheckTracesRequest) Reset() {
 	*x = CheckTracesRequest{}
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6917,7 +7147,7 @@ func (x *CheckTracesRequest) String() string {
 func (*CheckTracesRequest) ProtoMessage() {}
 
 func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6930,7 +7160,7 @@ func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesRequest.ProtoReflect.Descriptor instead.
 func (*CheckTracesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{82}
+	return file_wire_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CheckTracesRequest) GetRuns() []string {
@@ -6972,7 +7202,7 @@ type HostTrace struct {
 
 func (x *HostTrace) Reset() {
 	*x = HostTrace{}
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6984,7 +7214,7 @@ func (x *HostTrace) String() string {
 func (*HostTrace) ProtoMessage() {}
 
 func (x *HostTrace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6997,7 +7227,7 @@ func (x *HostTrace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTrace.ProtoReflect.Descriptor instead.
 func (*HostTrace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{83}
+	return file_wire_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *HostTrace) GetHost() string {
@@ -7015,17 +7245,20 @@ func (x *HostTrace) GetTrace() []byte {
 }
 
 type CheckTracesReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Difference    string                 `protobuf:"bytes,1,opt,name=difference,proto3" json:"difference,omitempty"` // the first; "" if there is none
-	Untraced      []string               `protobuf:"bytes,2,rep,name=untraced,proto3" json:"untraced,omitempty"`     // the runs in which a task has succeeded without a trace
-	Returned      []*HostTrace           `protobuf:"bytes,3,rep,name=returned,proto3" json:"returned,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Difference string                 `protobuf:"bytes,1,opt,name=difference,proto3" json:"difference,omitempty"` // the first; "" if there is none
+	Untraced   []string               `protobuf:"bytes,2,rep,name=untraced,proto3" json:"untraced,omitempty"`     // the runs in which a task has succeeded without a trace
+	Returned   []*HostTrace           `protobuf:"bytes,3,rep,name=returned,proto3" json:"returned,omitempty"`
+	// From a region, in place of untraced. The home finds out whether the region would still run the same programs.
+	Images        []string `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`                            // the digests with which the shares have run
+	UntracedMs    int64    `protobuf:"varint,5,opt,name=untraced_ms,json=untracedMs,proto3" json:"untraced_ms,omitempty"` // when the oldest share without traces began, by the region's clock; 0 if there is none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckTracesReply) Reset() {
 	*x = CheckTracesReply{}
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7037,7 +7270,7 @@ func (x *CheckTracesReply) String() string {
 func (*CheckTracesReply) ProtoMessage() {}
 
 func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7050,7 +7283,7 @@ func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesReply.ProtoReflect.Descriptor instead.
 func (*CheckTracesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{84}
+	return file_wire_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CheckTracesReply) GetDifference() string {
@@ -7074,6 +7307,20 @@ func (x *CheckTracesReply) GetReturned() []*HostTrace {
 	return nil
 }
 
+func (x *CheckTracesReply) GetImages() []string {
+	if x != nil {
+		return x.Images
+	}
+	return nil
+}
+
+func (x *CheckTracesReply) GetUntracedMs() int64 {
+	if x != nil {
+		return x.UntracedMs
+	}
+	return 0
+}
+
 type ReadFileRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -7091,7 +7338,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7103,7 +7350,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7116,7 +7363,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{85}
+	return file_wire_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ReadFileRequest) GetRun() string {
@@ -7194,7 +7441,7 @@ type FilePiece struct {
 
 func (x *FilePiece) Reset() {
 	*x = FilePiece{}
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7206,7 +7453,7 @@ func (x *FilePiece) String() string {
 func (*FilePiece) ProtoMessage() {}
 
 func (x *FilePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7219,7 +7466,7 @@ func (x *FilePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilePiece.ProtoReflect.Descriptor instead.
 func (*FilePiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{86}
+	return file_wire_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *FilePiece) GetData() []byte {
@@ -7254,7 +7501,7 @@ type ReadResultRequest struct {
 
 func (x *ReadResultRequest) Reset() {
 	*x = ReadResultRequest{}
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7266,7 +7513,7 @@ func (x *ReadResultRequest) String() string {
 func (*ReadResultRequest) ProtoMessage() {}
 
 func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7279,7 +7526,7 @@ func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResultRequest.ProtoReflect.Descriptor instead.
 func (*ReadResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{87}
+	return file_wire_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReadResultRequest) GetRun() string {
@@ -7315,7 +7562,7 @@ type ResultPaths struct {
 
 func (x *ResultPaths) Reset() {
 	*x = ResultPaths{}
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7327,7 +7574,7 @@ func (x *ResultPaths) String() string {
 func (*ResultPaths) ProtoMessage() {}
 
 func (x *ResultPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7340,7 +7587,7 @@ func (x *ResultPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPaths.ProtoReflect.Descriptor instead.
 func (*ResultPaths) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{88}
+	return file_wire_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ResultPaths) GetOutput() string {
@@ -7374,7 +7621,7 @@ type ResultPiece struct {
 
 func (x *ResultPiece) Reset() {
 	*x = ResultPiece{}
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7386,7 +7633,7 @@ func (x *ResultPiece) String() string {
 func (*ResultPiece) ProtoMessage() {}
 
 func (x *ResultPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7399,7 +7646,7 @@ func (x *ResultPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPiece.ProtoReflect.Descriptor instead.
 func (*ResultPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{89}
+	return file_wire_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ResultPiece) GetData() []byte {
@@ -7423,7 +7670,7 @@ type PackPiece struct {
 
 func (x *PackPiece) Reset() {
 	*x = PackPiece{}
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7435,7 +7682,7 @@ func (x *PackPiece) String() string {
 func (*PackPiece) ProtoMessage() {}
 
 func (x *PackPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7448,7 +7695,7 @@ func (x *PackPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackPiece.ProtoReflect.Descriptor instead.
 func (*PackPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{90}
+	return file_wire_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PackPiece) GetData() []byte {
@@ -7489,7 +7736,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7501,7 +7748,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7514,7 +7761,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{91}
+	return file_wire_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *PutPackReply) GetOutputDigest() []byte {
@@ -7532,7 +7779,7 @@ type SpaceRequest struct {
 
 func (x *SpaceRequest) Reset() {
 	*x = SpaceRequest{}
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7544,7 +7791,7 @@ func (x *SpaceRequest) String() string {
 func (*SpaceRequest) ProtoMessage() {}
 
 func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7557,7 +7804,7 @@ func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceRequest.ProtoReflect.Descriptor instead.
 func (*SpaceRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{92}
+	return file_wire_proto_rawDescGZIP(), []int{94}
 }
 
 type SpaceReply struct {
@@ -7569,7 +7816,7 @@ type SpaceReply struct {
 
 func (x *SpaceReply) Reset() {
 	*x = SpaceReply{}
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7581,7 +7828,7 @@ func (x *SpaceReply) String() string {
 func (*SpaceReply) ProtoMessage() {}
 
 func (x *SpaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7594,7 +7841,7 @@ func (x *SpaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceReply.ProtoReflect.Descriptor instead.
 func (*SpaceReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{93}
+	return file_wire_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SpaceReply) GetBytes() uint64 {
@@ -7620,7 +7867,7 @@ type PushRequest struct {
 
 func (x *PushRequest) Reset() {
 	*x = PushRequest{}
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7632,7 +7879,7 @@ func (x *PushRequest) String() string {
 func (*PushRequest) ProtoMessage() {}
 
 func (x *PushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7645,7 +7892,7 @@ func (x *PushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushRequest.ProtoReflect.Descriptor instead.
 func (*PushRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{94}
+	return file_wire_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PushRequest) GetRun() string {
@@ -7695,7 +7942,7 @@ type PushReply struct {
 
 func (x *PushReply) Reset() {
 	*x = PushReply{}
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7707,7 +7954,7 @@ func (x *PushReply) String() string {
 func (*PushReply) ProtoMessage() {}
 
 func (x *PushReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7720,7 +7967,7 @@ func (x *PushReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushReply.ProtoReflect.Descriptor instead.
 func (*PushReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{95}
+	return file_wire_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PushReply) GetAnswers() *Answers {
@@ -7761,7 +8008,7 @@ type PublishRequest struct {
 
 func (x *PublishRequest) Reset() {
 	*x = PublishRequest{}
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7773,7 +8020,7 @@ func (x *PublishRequest) String() string {
 func (*PublishRequest) ProtoMessage() {}
 
 func (x *PublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7786,7 +8033,7 @@ func (x *PublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishRequest.ProtoReflect.Descriptor instead.
 func (*PublishRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{96}
+	return file_wire_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PublishRequest) GetProbe() string {
@@ -7848,7 +8095,7 @@ type PublishReply struct {
 
 func (x *PublishReply) Reset() {
 	*x = PublishReply{}
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7860,7 +8107,7 @@ func (x *PublishReply) String() string {
 func (*PublishReply) ProtoMessage() {}
 
 func (x *PublishReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7873,7 +8120,7 @@ func (x *PublishReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishReply.ProtoReflect.Descriptor instead.
 func (*PublishReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{97}
+	return file_wire_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PublishReply) GetId() uint32 {
@@ -7898,7 +8145,7 @@ type SwarmRequest struct {
 
 func (x *SwarmRequest) Reset() {
 	*x = SwarmRequest{}
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7910,7 +8157,7 @@ func (x *SwarmRequest) String() string {
 func (*SwarmRequest) ProtoMessage() {}
 
 func (x *SwarmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7923,7 +8170,7 @@ func (x *SwarmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmRequest.ProtoReflect.Descriptor instead.
 func (*SwarmRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{98}
+	return file_wire_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SwarmRequest) GetBody() isSwarmRequest_Body {
@@ -7993,7 +8240,7 @@ type SwarmFile struct {
 
 func (x *SwarmFile) Reset() {
 	*x = SwarmFile{}
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8005,7 +8252,7 @@ func (x *SwarmFile) String() string {
 func (*SwarmFile) ProtoMessage() {}
 
 func (x *SwarmFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8018,7 +8265,7 @@ func (x *SwarmFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmFile.ProtoReflect.Descriptor instead.
 func (*SwarmFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{99}
+	return file_wire_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SwarmFile) GetRun() string {
@@ -8052,7 +8299,7 @@ type SwarmJoin struct {
 
 func (x *SwarmJoin) Reset() {
 	*x = SwarmJoin{}
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8064,7 +8311,7 @@ func (x *SwarmJoin) String() string {
 func (*SwarmJoin) ProtoMessage() {}
 
 func (x *SwarmJoin) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8077,7 +8324,7 @@ func (x *SwarmJoin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmJoin.ProtoReflect.Descriptor instead.
 func (*SwarmJoin) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{100}
+	return file_wire_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SwarmJoin) GetStored() []uint32 {
@@ -8105,7 +8352,7 @@ type SwarmDone struct {
 
 func (x *SwarmDone) Reset() {
 	*x = SwarmDone{}
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8117,7 +8364,7 @@ func (x *SwarmDone) String() string {
 func (*SwarmDone) ProtoMessage() {}
 
 func (x *SwarmDone) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8130,7 +8377,7 @@ func (x *SwarmDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmDone.ProtoReflect.Descriptor instead.
 func (*SwarmDone) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{101}
+	return file_wire_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SwarmDone) GetFirst() uint32 {
@@ -8160,7 +8407,7 @@ type SwarmOrder struct {
 
 func (x *SwarmOrder) Reset() {
 	*x = SwarmOrder{}
-	mi := &file_wire_proto_msgTypes[102]
+	mi := &file_wire_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8172,7 +8419,7 @@ func (x *SwarmOrder) String() string {
 func (*SwarmOrder) ProtoMessage() {}
 
 func (x *SwarmOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[102]
+	mi := &file_wire_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8185,7 +8432,7 @@ func (x *SwarmOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmOrder.ProtoReflect.Descriptor instead.
 func (*SwarmOrder) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{102}
+	return file_wire_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SwarmOrder) GetFirst() uint32 {
@@ -8229,7 +8476,7 @@ type ReadSharedRequest struct {
 
 func (x *ReadSharedRequest) Reset() {
 	*x = ReadSharedRequest{}
-	mi := &file_wire_proto_msgTypes[103]
+	mi := &file_wire_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8241,7 +8488,7 @@ func (x *ReadSharedRequest) String() string {
 func (*ReadSharedRequest) ProtoMessage() {}
 
 func (x *ReadSharedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[103]
+	mi := &file_wire_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8254,7 +8501,7 @@ func (x *ReadSharedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSharedRequest.ProtoReflect.Descriptor instead.
 func (*ReadSharedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{103}
+	return file_wire_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ReadSharedRequest) GetKey() []byte {
@@ -8298,7 +8545,7 @@ type KeyringRequest struct {
 
 func (x *KeyringRequest) Reset() {
 	*x = KeyringRequest{}
-	mi := &file_wire_proto_msgTypes[104]
+	mi := &file_wire_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8310,7 +8557,7 @@ func (x *KeyringRequest) String() string {
 func (*KeyringRequest) ProtoMessage() {}
 
 func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[104]
+	mi := &file_wire_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8323,7 +8570,7 @@ func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRequest.ProtoReflect.Descriptor instead.
 func (*KeyringRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{104}
+	return file_wire_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *KeyringRequest) GetOperation() string {
@@ -8358,7 +8605,7 @@ type KeyringResponse struct {
 
 func (x *KeyringResponse) Reset() {
 	*x = KeyringResponse{}
-	mi := &file_wire_proto_msgTypes[105]
+	mi := &file_wire_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8370,7 +8617,7 @@ func (x *KeyringResponse) String() string {
 func (*KeyringResponse) ProtoMessage() {}
 
 func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[105]
+	mi := &file_wire_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8383,7 +8630,7 @@ func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringResponse.ProtoReflect.Descriptor instead.
 func (*KeyringResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{105}
+	return file_wire_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *KeyringResponse) GetIds() []string {
@@ -8409,7 +8656,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_wire_proto_msgTypes[106]
+	mi := &file_wire_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8421,7 +8668,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[106]
+	mi := &file_wire_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8434,7 +8681,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{106}
+	return file_wire_proto_rawDescGZIP(), []int{108}
 }
 
 // StatsResponse is the state of a server's log.
@@ -8452,7 +8699,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_wire_proto_msgTypes[107]
+	mi := &file_wire_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8464,7 +8711,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[107]
+	mi := &file_wire_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8477,7 +8724,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{107}
+	return file_wire_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *StatsResponse) GetLastContactMs() int64 {
@@ -8532,7 +8779,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_wire_proto_msgTypes[108]
+	mi := &file_wire_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8544,7 +8791,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[108]
+	mi := &file_wire_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8557,7 +8804,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{108}
+	return file_wire_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *LeaveRequest) GetServer() string {
@@ -8575,7 +8822,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_wire_proto_msgTypes[109]
+	mi := &file_wire_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8587,7 +8834,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[109]
+	mi := &file_wire_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8600,7 +8847,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{109}
+	return file_wire_proto_rawDescGZIP(), []int{111}
 }
 
 // SharedPolicy, SharedNamespace and SharedToken are access rules that the regions of a federation share.
@@ -8615,7 +8862,7 @@ type SharedPolicy struct {
 
 func (x *SharedPolicy) Reset() {
 	*x = SharedPolicy{}
-	mi := &file_wire_proto_msgTypes[110]
+	mi := &file_wire_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8627,7 +8874,7 @@ func (x *SharedPolicy) String() string {
 func (*SharedPolicy) ProtoMessage() {}
 
 func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[110]
+	mi := &file_wire_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8640,7 +8887,7 @@ func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPolicy.ProtoReflect.Descriptor instead.
 func (*SharedPolicy) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{110}
+	return file_wire_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SharedPolicy) GetName() string {
@@ -8674,7 +8921,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_wire_proto_msgTypes[111]
+	mi := &file_wire_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8686,7 +8933,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[111]
+	mi := &file_wire_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8699,7 +8946,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{111}
+	return file_wire_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SharedNamespace) GetName() string {
@@ -8731,7 +8978,7 @@ type SharedToken struct {
 
 func (x *SharedToken) Reset() {
 	*x = SharedToken{}
-	mi := &file_wire_proto_msgTypes[112]
+	mi := &file_wire_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8743,7 +8990,7 @@ func (x *SharedToken) String() string {
 func (*SharedToken) ProtoMessage() {}
 
 func (x *SharedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[112]
+	mi := &file_wire_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8756,7 +9003,7 @@ func (x *SharedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedToken.ProtoReflect.Descriptor instead.
 func (*SharedToken) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{112}
+	return file_wire_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SharedToken) GetAccessor() string {
@@ -8824,7 +9071,7 @@ type AccessChanges struct {
 
 func (x *AccessChanges) Reset() {
 	*x = AccessChanges{}
-	mi := &file_wire_proto_msgTypes[113]
+	mi := &file_wire_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8836,7 +9083,7 @@ func (x *AccessChanges) String() string {
 func (*AccessChanges) ProtoMessage() {}
 
 func (x *AccessChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[113]
+	mi := &file_wire_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8849,7 +9096,7 @@ func (x *AccessChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChanges.ProtoReflect.Descriptor instead.
 func (*AccessChanges) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{113}
+	return file_wire_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *AccessChanges) GetDeleteTokens() []string {
@@ -8910,7 +9157,7 @@ type AccessFollower struct {
 
 func (x *AccessFollower) Reset() {
 	*x = AccessFollower{}
-	mi := &file_wire_proto_msgTypes[114]
+	mi := &file_wire_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8922,7 +9169,7 @@ func (x *AccessFollower) String() string {
 func (*AccessFollower) ProtoMessage() {}
 
 func (x *AccessFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[114]
+	mi := &file_wire_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8935,7 +9182,7 @@ func (x *AccessFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFollower.ProtoReflect.Descriptor instead.
 func (*AccessFollower) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{114}
+	return file_wire_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *AccessFollower) GetNames() []string {
@@ -8980,7 +9227,7 @@ type AccessUpdate struct {
 
 func (x *AccessUpdate) Reset() {
 	*x = AccessUpdate{}
-	mi := &file_wire_proto_msgTypes[115]
+	mi := &file_wire_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8992,7 +9239,7 @@ func (x *AccessUpdate) String() string {
 func (*AccessUpdate) ProtoMessage() {}
 
 func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[115]
+	mi := &file_wire_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9005,7 +9252,7 @@ func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessUpdate.ProtoReflect.Descriptor instead.
 func (*AccessUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{115}
+	return file_wire_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *AccessUpdate) GetCluster() string {
@@ -9054,7 +9301,7 @@ type CopyManifestRequest struct {
 
 func (x *CopyManifestRequest) Reset() {
 	*x = CopyManifestRequest{}
-	mi := &file_wire_proto_msgTypes[116]
+	mi := &file_wire_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9066,7 +9313,7 @@ func (x *CopyManifestRequest) String() string {
 func (*CopyManifestRequest) ProtoMessage() {}
 
 func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[116]
+	mi := &file_wire_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9079,7 +9326,7 @@ func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyManifestRequest.ProtoReflect.Descriptor instead.
 func (*CopyManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{116}
+	return file_wire_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CopyManifestRequest) GetRun() string {
@@ -9112,13 +9359,14 @@ type ListInputsRequest struct {
 	SplitAttempt   uint32                 `protobuf:"varint,5,opt,name=split_attempt,json=splitAttempt,proto3" json:"split_attempt,omitempty"`
 	JobJson        []byte                 `protobuf:"bytes,6,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
 	FirstPartition uint32                 `protobuf:"varint,7,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"` // as in RunSpec
+	Once           bool                   `protobuf:"varint,8,opt,name=once,proto3" json:"once,omitempty"`                                           // no run waits for the listing, so it is deleted when the call ends
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListInputsRequest) Reset() {
 	*x = ListInputsRequest{}
-	mi := &file_wire_proto_msgTypes[117]
+	mi := &file_wire_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9130,7 +9378,7 @@ func (x *ListInputsRequest) String() string {
 func (*ListInputsRequest) ProtoMessage() {}
 
 func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[117]
+	mi := &file_wire_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9143,7 +9391,7 @@ func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInputsRequest.ProtoReflect.Descriptor instead.
 func (*ListInputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{117}
+	return file_wire_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ListInputsRequest) GetRun() string {
@@ -9195,6 +9443,13 @@ func (x *ListInputsRequest) GetFirstPartition() uint32 {
 	return 0
 }
 
+func (x *ListInputsRequest) GetOnce() bool {
+	if x != nil {
+		return x.Once
+	}
+	return false
+}
+
 // RelayedRecords and RelayedFile request outputs that are stored in another region.
 type RelayedRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9206,7 +9461,7 @@ type RelayedRecords struct {
 
 func (x *RelayedRecords) Reset() {
 	*x = RelayedRecords{}
-	mi := &file_wire_proto_msgTypes[118]
+	mi := &file_wire_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9218,7 +9473,7 @@ func (x *RelayedRecords) String() string {
 func (*RelayedRecords) ProtoMessage() {}
 
 func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[118]
+	mi := &file_wire_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9231,7 +9486,7 @@ func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedRecords.ProtoReflect.Descriptor instead.
 func (*RelayedRecords) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{118}
+	return file_wire_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *RelayedRecords) GetRegion() string {
@@ -9258,7 +9513,7 @@ type RelayedFile struct {
 
 func (x *RelayedFile) Reset() {
 	*x = RelayedFile{}
-	mi := &file_wire_proto_msgTypes[119]
+	mi := &file_wire_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9270,7 +9525,7 @@ func (x *RelayedFile) String() string {
 func (*RelayedFile) ProtoMessage() {}
 
 func (x *RelayedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[119]
+	mi := &file_wire_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9283,7 +9538,7 @@ func (x *RelayedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedFile.ProtoReflect.Descriptor instead.
 func (*RelayedFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{119}
+	return file_wire_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RelayedFile) GetRegion() string {
@@ -9312,7 +9567,7 @@ type Guarantees_Run struct {
 
 func (x *Guarantees_Run) Reset() {
 	*x = Guarantees_Run{}
-	mi := &file_wire_proto_msgTypes[120]
+	mi := &file_wire_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9324,7 +9579,7 @@ func (x *Guarantees_Run) String() string {
 func (*Guarantees_Run) ProtoMessage() {}
 
 func (x *Guarantees_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[120]
+	mi := &file_wire_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9478,7 +9733,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05files\x18\x03 \x01(\x04R\x05files\"\x1d\n" +
 	"\aDeleted\x12\x12\n" +
-	"\x04runs\x18\x01 \x03(\tR\x04runs\"\xd1\x02\n" +
+	"\x04runs\x18\x01 \x03(\tR\x04runs\"\xee\x02\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x17\n" +
@@ -9490,7 +9745,8 @@ const file_wire_proto_rawDesc = "" +
 	"\acreated\x18\b \x03(\x04R\acreated\x12\x1a\n" +
 	"\bmanifest\x18\t \x03(\fR\bmanifest\x12\x14\n" +
 	"\x05level\x18\n" +
-	" \x01(\rR\x05level\"P\n" +
+	" \x01(\rR\x05level\x12\x1b\n" +
+	"\tlog_level\x18\v \x01(\rR\blogLevel\"P\n" +
 	"\tTakenBack\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x123\n" +
 	"\adropped\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\adropped\"\x89\x03\n" +
@@ -9526,13 +9782,15 @@ const file_wire_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"4\n" +
 	"\x04Held\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\tR\x06origin\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"\x8b\x01\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"\xb9\x01\n" +
 	"\aRunRate\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04rate\x18\x02 \x01(\x01R\x04rate\x12\x14\n" +
 	"\x05slots\x18\x03 \x01(\rR\x05slots\x12\x18\n" +
 	"\ablocked\x18\x04 \x01(\tR\ablocked\x12*\n" +
-	"\x05width\x18\x05 \x01(\v2\x14.sheaf.wire.v1.WidthR\x05width\"r\n" +
+	"\x05width\x18\x05 \x01(\v2\x14.sheaf.wire.v1.WidthR\x05width\x12\x12\n" +
+	"\x04busy\x18\x06 \x01(\rR\x04busy\x12\x18\n" +
+	"\awaiting\x18\a \x01(\rR\awaiting\"r\n" +
 	"\x05Width\x12\x14\n" +
 	"\x05cores\x18\x01 \x01(\rR\x05cores\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\x12\x18\n" +
@@ -9653,7 +9911,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05count\x18\x05 \x01(\rR\x05count\x12\x12\n" +
 	"\x04data\x18\x06 \x01(\fR\x04data\x12\x18\n" +
 	"\asession\x18\a \x01(\x04R\asession\x12\x12\n" +
-	"\x04node\x18\b \x01(\tR\x04node\"\xae\x02\n" +
+	"\x04node\x18\b \x01(\tR\x04node\"\xba\x04\n" +
 	"\fManifestSeal\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12#\n" +
 	"\rsplit_attempt\x18\x02 \x01(\rR\fsplitAttempt\x12\x16\n" +
@@ -9668,7 +9926,17 @@ const file_wire_proto_rawDesc = "" +
 	"\x04node\x18\t \x01(\tR\x04node\x12!\n" +
 	"\fimage_digest\x18\n" +
 	" \x01(\tR\vimageDigest\x12\x18\n" +
-	"\alargest\x18\v \x03(\rR\alargest\"\xba\x01\n" +
+	"\alargest\x18\v \x03(\rR\alargest\x12B\n" +
+	"\aresults\x18\f \x03(\v2(.sheaf.wire.v1.ManifestSeal.ResultsEntryR\aresults\x12K\n" +
+	"\n" +
+	"broadcasts\x18\r \x03(\v2+.sheaf.wire.v1.ManifestSeal.BroadcastsEntryR\n" +
+	"broadcasts\x1a:\n" +
+	"\fResultsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
+	"\x0fBroadcastsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x01\n" +
 	"\x12PutManifestRequest\x124\n" +
 	"\x05chunk\x18\x01 \x01(\v2\x1c.sheaf.wire.v1.ManifestChunkH\x00R\x05chunk\x121\n" +
 	"\x04seal\x18\x02 \x01(\v2\x1b.sheaf.wire.v1.ManifestSealH\x00R\x04seal\x123\n" +
@@ -9737,7 +10005,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x12\n" +
 	"\x04most\x18\x06 \x01(\rR\x04most\x12\x16\n" +
 	"\x06result\x18\a \x01(\bR\x06result\x12%\n" +
-	"\x0ereduce_attempt\x18\b \x01(\rR\rreduceAttempt\"\xc4\x04\n" +
+	"\x0ereduce_attempt\x18\b \x01(\rR\rreduceAttempt\"\xf2\x04\n" +
 	"\aOutputs\x12\x1c\n" +
 	"\tpartition\x18\x01 \x03(\rR\tpartition\x12\x18\n" +
 	"\aattempt\x18\x02 \x03(\rR\aattempt\x12\x12\n" +
@@ -9761,7 +10029,22 @@ const file_wire_proto_rawDesc = "" +
 	"\amissing\x18\x12 \x01(\rR\amissing\x12!\n" +
 	"\fsubmitted_ms\x18\x13 \x01(\x03R\vsubmittedMs\x12\x18\n" +
 	"\acreated\x18\x14 \x01(\x04R\acreated\x12#\n" +
-	"\rpublish_grant\x18\x15 \x01(\fR\fpublishGrant\"\xba\x01\n" +
+	"\rpublish_grant\x18\x15 \x01(\fR\fpublishGrant\x12\x14\n" +
+	"\x05share\x18\x16 \x01(\tR\x05share\x12\x16\n" +
+	"\x06keeper\x18\x17 \x01(\tR\x06keeper\"\xff\x01\n" +
+	"\tHomeInput\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\x12\x16\n" +
+	"\x06output\x18\x03 \x01(\tR\x06output\x12\x1a\n" +
+	"\bmanifest\x18\x04 \x01(\fR\bmanifest\x122\n" +
+	"\x04file\x18\x05 \x01(\v2\x1e.sheaf.wire.v1.ReadFileRequestR\x04file\x12.\n" +
+	"\x05whole\x18\x06 \x01(\v2\x18.sheaf.wire.v1.WholePartR\x05whole\x12\x16\n" +
+	"\x06keeper\x18\a \x01(\tR\x06keeper\x12\x18\n" +
+	"\acreated\x18\b \x01(\x04R\acreated\"S\n" +
+	"\tWholePart\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x16\n" +
+	"\x06length\x18\x02 \x01(\x04R\x06length\x12\x16\n" +
+	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"\xba\x01\n" +
 	"\vMergeReport\x12;\n" +
 	"\aattempt\x18\x01 \x01(\v2!.sheaf.wire.v1.ReadOutputsRequestR\aattempt\x122\n" +
 	"\arelayed\x18\x02 \x03(\v2\x18.sheaf.wire.v1.NodeErrorR\arelayed\x12:\n" +
@@ -9837,7 +10120,7 @@ const file_wire_proto_rawDesc = "" +
 	"\atargets\x18\x05 \x01(\bR\atargets\"\x13\n" +
 	"\x11LeaderTermRequest\"(\n" +
 	"\x12LeaderTermResponse\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\"\xcd\x01\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\"\xf6\x01\n" +
 	"\x0ePreviewRequest\x12\x19\n" +
 	"\bjob_json\x18\x01 \x01(\fR\ajobJson\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x1a\n" +
@@ -9846,7 +10129,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x06grants\x18\x05 \x03(\fR\x06grants\x12\x14\n" +
 	"\x05brief\x18\x06 \x01(\bR\x05brief\x12\x16\n" +
 	"\x06pieces\x18\a \x01(\bR\x06pieces\x12\x12\n" +
-	"\x04rows\x18\b \x03(\fR\x04rows\"\xa4\x01\n" +
+	"\x04rows\x18\b \x03(\fR\x04rows\x12'\n" +
+	"\x0ffirst_partition\x18\t \x01(\rR\x0efirstPartition\"\xa4\x01\n" +
 	"\fPreviewReply\x12'\n" +
 	"\x0epartition_json\x18\x01 \x01(\fH\x00R\rpartitionJson\x123\n" +
 	"\x05total\x18\x02 \x01(\v2\x1b.sheaf.wire.v1.PreviewTotalH\x00R\x05total\x12\x16\n" +
@@ -9974,13 +10258,16 @@ const file_wire_proto_rawDesc = "" +
 	"\x06traces\x18\x04 \x03(\fR\x06traces\"5\n" +
 	"\tHostTrace\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
-	"\x05trace\x18\x02 \x01(\fR\x05trace\"\x84\x01\n" +
+	"\x05trace\x18\x02 \x01(\fR\x05trace\"\xbd\x01\n" +
 	"\x10CheckTracesReply\x12\x1e\n" +
 	"\n" +
 	"difference\x18\x01 \x01(\tR\n" +
 	"difference\x12\x1a\n" +
 	"\buntraced\x18\x02 \x03(\tR\buntraced\x124\n" +
-	"\breturned\x18\x03 \x03(\v2\x18.sheaf.wire.v1.HostTraceR\breturned\"\xeb\x01\n" +
+	"\breturned\x18\x03 \x03(\v2\x18.sheaf.wire.v1.HostTraceR\breturned\x12\x16\n" +
+	"\x06images\x18\x04 \x03(\tR\x06images\x12\x1f\n" +
+	"\vuntraced_ms\x18\x05 \x01(\x03R\n" +
+	"untracedMs\"\xeb\x01\n" +
 	"\x0fReadFileRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
@@ -10123,7 +10410,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x13CopyManifestRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\x04R\acreated\x12\x14\n" +
-	"\x05first\x18\x03 \x01(\rR\x05first\"\xd8\x01\n" +
+	"\x05first\x18\x03 \x01(\rR\x05first\"\xec\x01\n" +
 	"\x11ListInputsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\x04R\acreated\x12\x18\n" +
@@ -10131,7 +10418,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\rR\x05epoch\x12#\n" +
 	"\rsplit_attempt\x18\x05 \x01(\rR\fsplitAttempt\x12\x19\n" +
 	"\bjob_json\x18\x06 \x01(\fR\ajobJson\x12'\n" +
-	"\x0ffirst_partition\x18\a \x01(\rR\x0efirstPartition\"e\n" +
+	"\x0ffirst_partition\x18\a \x01(\rR\x0efirstPartition\x12\x12\n" +
+	"\x04once\x18\b \x01(\bR\x04once\"e\n" +
 	"\x0eRelayedRecords\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.sheaf.wire.v1.ReadRecordsRequestR\arequest\"_\n" +
@@ -10153,7 +10441,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x12VERDICT_SUPERSEDED\x10\x04\x12\x15\n" +
 	"\x11VERDICT_CANCELLED\x10\x05\x12\x14\n" +
 	"\x10VERDICT_RECORDED\x10\x06\x12\x10\n" +
-	"\fVERDICT_PUSH\x10\a2\xdf\a\n" +
+	"\fVERDICT_PUSH\x10\a2\xa5\b\n" +
 	"\aServers\x12K\n" +
 	"\bRegister\x12\x1e.sheaf.wire.v1.RegisterRequest\x1a\x1f.sheaf.wire.v1.RegisterResponse\x12C\n" +
 	"\aSession\x12\x19.sheaf.wire.v1.FromClient\x1a\x19.sheaf.wire.v1.FromServer(\x010\x01\x12X\n" +
@@ -10169,8 +10457,8 @@ const file_wire_proto_rawDesc = "" +
 	"\tDrainSelf\x12\x1f.sheaf.wire.v1.DrainSelfRequest\x1a .sheaf.wire.v1.DrainSelfResponse\x12Q\n" +
 	"\n" +
 	"LeaderTerm\x12 .sheaf.wire.v1.LeaderTermRequest\x1a!.sheaf.wire.v1.LeaderTermResponse\x12J\n" +
-	"\vReportMerge\x12\x1a.sheaf.wire.v1.MergeReport\x1a\x1f.sheaf.wire.v1.MergeReportReply2\xe5\n" +
-	"\n" +
+	"\vReportMerge\x12\x1a.sheaf.wire.v1.MergeReport\x1a\x1f.sheaf.wire.v1.MergeReportReply\x12D\n" +
+	"\fReadFromHome\x12\x18.sheaf.wire.v1.HomeInput\x1a\x18.sheaf.wire.v1.FilePiece0\x012\xab\v\n" +
 	"\x05Nodes\x12G\n" +
 	"\aPreview\x12\x1d.sheaf.wire.v1.PreviewRequest\x1a\x1b.sheaf.wire.v1.PreviewReply0\x01\x12C\n" +
 	"\aReadLog\x12\x1d.sheaf.wire.v1.ReadLogRequest\x1a\x17.sheaf.wire.v1.LogPiece0\x01\x12S\n" +
@@ -10193,12 +10481,13 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"ReadShared\x12 .sheaf.wire.v1.ReadSharedRequest\x1a\x18.sheaf.wire.v1.FilePiece0\x01\x12?\n" +
 	"\x05Place\x12\x1b.sheaf.wire.v1.PlaceRequest\x1a\x19.sheaf.wire.v1.PlaceReply\x12A\n" +
-	"\x05Probe\x12\x1b.sheaf.wire.v1.ProbeRequest\x1a\x19.sheaf.wire.v1.ProbeReply0\x012R\n" +
+	"\x05Probe\x12\x1b.sheaf.wire.v1.ProbeRequest\x1a\x19.sheaf.wire.v1.ProbeReply0\x01\x12D\n" +
+	"\fReadFromHome\x12\x18.sheaf.wire.v1.HomeInput\x1a\x18.sheaf.wire.v1.FilePiece0\x012R\n" +
 	"\x06Agents\x12H\n" +
 	"\aKeyring\x12\x1d.sheaf.wire.v1.KeyringRequest\x1a\x1e.sheaf.wire.v1.KeyringResponse2\x8f\x01\n" +
 	"\x05Peers\x12B\n" +
 	"\x05Stats\x12\x1b.sheaf.wire.v1.StatsRequest\x1a\x1c.sheaf.wire.v1.StatsResponse\x12B\n" +
-	"\x05Leave\x12\x1b.sheaf.wire.v1.LeaveRequest\x1a\x1c.sheaf.wire.v1.LeaveResponse2\xe3\x03\n" +
+	"\x05Leave\x12\x1b.sheaf.wire.v1.LeaveRequest\x1a\x1c.sheaf.wire.v1.LeaveResponse2\xa9\x04\n" +
 	"\aRegions\x12N\n" +
 	"\fFollowAccess\x12\x1d.sheaf.wire.v1.AccessFollower\x1a\x1b.sheaf.wire.v1.AccessUpdate(\x010\x01\x12K\n" +
 	"\bRegister\x12\x1e.sheaf.wire.v1.RegisterRequest\x1a\x1f.sheaf.wire.v1.RegisterResponse\x12C\n" +
@@ -10206,7 +10495,8 @@ const file_wire_proto_rawDesc = "" +
 	"\fCopyManifest\x12\".sheaf.wire.v1.CopyManifestRequest\x1a!.sheaf.wire.v1.PutManifestRequest0\x01\x12S\n" +
 	"\n" +
 	"ListInputs\x12 .sheaf.wire.v1.ListInputsRequest\x1a!.sheaf.wire.v1.PutManifestRequest0\x01\x12H\n" +
-	"\fSurveyInputs\x12\x1c.sheaf.wire.v1.SurveyRequest\x1a\x1a.sheaf.wire.v1.SurveyReply2\x9d\x01\n" +
+	"\fSurveyInputs\x12\x1c.sheaf.wire.v1.SurveyRequest\x1a\x1a.sheaf.wire.v1.SurveyReply\x12D\n" +
+	"\fReadFromHome\x12\x18.sheaf.wire.v1.HomeInput\x1a\x18.sheaf.wire.v1.FilePiece0\x012\x9d\x01\n" +
 	"\x06Relays\x12O\n" +
 	"\vReadRecords\x12\x1d.sheaf.wire.v1.RelayedRecords\x1a\x1f.sheaf.wire.v1.ReadRecordsReply0\x01\x12B\n" +
 	"\bReadFile\x12\x1a.sheaf.wire.v1.RelayedFile\x1a\x18.sheaf.wire.v1.FilePiece0\x01B*Z(github.com/sheaf-run/agent/internal/wireb\x06proto3"
@@ -10224,7 +10514,7 @@ func file_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 121)
+var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
 var file_wire_proto_goTypes = []any{
 	(Kind)(0),                      // 0: sheaf.wire.v1.Kind
 	(Verdict)(0),                   // 1: sheaf.wire.v1.Verdict
@@ -10278,78 +10568,82 @@ var file_wire_proto_goTypes = []any{
 	(*ProbeReply)(nil),             // 49: sheaf.wire.v1.ProbeReply
 	(*ReadOutputsRequest)(nil),     // 50: sheaf.wire.v1.ReadOutputsRequest
 	(*Outputs)(nil),                // 51: sheaf.wire.v1.Outputs
-	(*MergeReport)(nil),            // 52: sheaf.wire.v1.MergeReport
-	(*NodeError)(nil),              // 53: sheaf.wire.v1.NodeError
-	(*MergeReportReply)(nil),       // 54: sheaf.wire.v1.MergeReportReply
-	(*SealResultRequest)(nil),      // 55: sheaf.wire.v1.SealResultRequest
-	(*SealResultResponse)(nil),     // 56: sheaf.wire.v1.SealResultResponse
-	(*ReadSecretsRequest)(nil),     // 57: sheaf.wire.v1.ReadSecretsRequest
-	(*ReadSecretsResponse)(nil),    // 58: sheaf.wire.v1.ReadSecretsResponse
-	(*SecretValue)(nil),            // 59: sheaf.wire.v1.SecretValue
-	(*FindHolderRequest)(nil),      // 60: sheaf.wire.v1.FindHolderRequest
-	(*FindHolderResponse)(nil),     // 61: sheaf.wire.v1.FindHolderResponse
-	(*FindCheckpointRequest)(nil),  // 62: sheaf.wire.v1.FindCheckpointRequest
-	(*FindCheckpointResponse)(nil), // 63: sheaf.wire.v1.FindCheckpointResponse
-	(*DrainSelfRequest)(nil),       // 64: sheaf.wire.v1.DrainSelfRequest
-	(*DrainSelfResponse)(nil),      // 65: sheaf.wire.v1.DrainSelfResponse
-	(*LeaderTermRequest)(nil),      // 66: sheaf.wire.v1.LeaderTermRequest
-	(*LeaderTermResponse)(nil),     // 67: sheaf.wire.v1.LeaderTermResponse
-	(*PreviewRequest)(nil),         // 68: sheaf.wire.v1.PreviewRequest
-	(*PreviewReply)(nil),           // 69: sheaf.wire.v1.PreviewReply
-	(*PreviewTotal)(nil),           // 70: sheaf.wire.v1.PreviewTotal
-	(*CheckoutRequest)(nil),        // 71: sheaf.wire.v1.CheckoutRequest
-	(*SurveyRequest)(nil),          // 72: sheaf.wire.v1.SurveyRequest
-	(*SurveyReply)(nil),            // 73: sheaf.wire.v1.SurveyReply
-	(*ReadLogRequest)(nil),         // 74: sheaf.wire.v1.ReadLogRequest
-	(*LogPiece)(nil),               // 75: sheaf.wire.v1.LogPiece
-	(*ReadRecordsRequest)(nil),     // 76: sheaf.wire.v1.ReadRecordsRequest
-	(*ReadRecordsReply)(nil),       // 77: sheaf.wire.v1.ReadRecordsReply
-	(*ReadTriesRequest)(nil),       // 78: sheaf.wire.v1.ReadTriesRequest
-	(*ReadTriesReply)(nil),         // 79: sheaf.wire.v1.ReadTriesReply
-	(*Try)(nil),                    // 80: sheaf.wire.v1.Try
-	(*ReadFailedRequest)(nil),      // 81: sheaf.wire.v1.ReadFailedRequest
-	(*FailedOutput)(nil),           // 82: sheaf.wire.v1.FailedOutput
-	(*ReadGapsRequest)(nil),        // 83: sheaf.wire.v1.ReadGapsRequest
-	(*Gaps)(nil),                   // 84: sheaf.wire.v1.Gaps
-	(*CheckTracesRequest)(nil),     // 85: sheaf.wire.v1.CheckTracesRequest
-	(*HostTrace)(nil),              // 86: sheaf.wire.v1.HostTrace
-	(*CheckTracesReply)(nil),       // 87: sheaf.wire.v1.CheckTracesReply
-	(*ReadFileRequest)(nil),        // 88: sheaf.wire.v1.ReadFileRequest
-	(*FilePiece)(nil),              // 89: sheaf.wire.v1.FilePiece
-	(*ReadResultRequest)(nil),      // 90: sheaf.wire.v1.ReadResultRequest
-	(*ResultPaths)(nil),            // 91: sheaf.wire.v1.ResultPaths
-	(*ResultPiece)(nil),            // 92: sheaf.wire.v1.ResultPiece
-	(*PackPiece)(nil),              // 93: sheaf.wire.v1.PackPiece
-	(*PutPackReply)(nil),           // 94: sheaf.wire.v1.PutPackReply
-	(*SpaceRequest)(nil),           // 95: sheaf.wire.v1.SpaceRequest
-	(*SpaceReply)(nil),             // 96: sheaf.wire.v1.SpaceReply
-	(*PushRequest)(nil),            // 97: sheaf.wire.v1.PushRequest
-	(*PushReply)(nil),              // 98: sheaf.wire.v1.PushReply
-	(*PublishRequest)(nil),         // 99: sheaf.wire.v1.PublishRequest
-	(*PublishReply)(nil),           // 100: sheaf.wire.v1.PublishReply
-	(*SwarmRequest)(nil),           // 101: sheaf.wire.v1.SwarmRequest
-	(*SwarmFile)(nil),              // 102: sheaf.wire.v1.SwarmFile
-	(*SwarmJoin)(nil),              // 103: sheaf.wire.v1.SwarmJoin
-	(*SwarmDone)(nil),              // 104: sheaf.wire.v1.SwarmDone
-	(*SwarmOrder)(nil),             // 105: sheaf.wire.v1.SwarmOrder
-	(*ReadSharedRequest)(nil),      // 106: sheaf.wire.v1.ReadSharedRequest
-	(*KeyringRequest)(nil),         // 107: sheaf.wire.v1.KeyringRequest
-	(*KeyringResponse)(nil),        // 108: sheaf.wire.v1.KeyringResponse
-	(*StatsRequest)(nil),           // 109: sheaf.wire.v1.StatsRequest
-	(*StatsResponse)(nil),          // 110: sheaf.wire.v1.StatsResponse
-	(*LeaveRequest)(nil),           // 111: sheaf.wire.v1.LeaveRequest
-	(*LeaveResponse)(nil),          // 112: sheaf.wire.v1.LeaveResponse
-	(*SharedPolicy)(nil),           // 113: sheaf.wire.v1.SharedPolicy
-	(*SharedNamespace)(nil),        // 114: sheaf.wire.v1.SharedNamespace
-	(*SharedToken)(nil),            // 115: sheaf.wire.v1.SharedToken
-	(*AccessChanges)(nil),          // 116: sheaf.wire.v1.AccessChanges
-	(*AccessFollower)(nil),         // 117: sheaf.wire.v1.AccessFollower
-	(*AccessUpdate)(nil),           // 118: sheaf.wire.v1.AccessUpdate
-	(*CopyManifestRequest)(nil),    // 119: sheaf.wire.v1.CopyManifestRequest
-	(*ListInputsRequest)(nil),      // 120: sheaf.wire.v1.ListInputsRequest
-	(*RelayedRecords)(nil),         // 121: sheaf.wire.v1.RelayedRecords
-	(*RelayedFile)(nil),            // 122: sheaf.wire.v1.RelayedFile
-	(*Guarantees_Run)(nil),         // 123: sheaf.wire.v1.Guarantees.Run
+	(*HomeInput)(nil),              // 52: sheaf.wire.v1.HomeInput
+	(*WholePart)(nil),              // 53: sheaf.wire.v1.WholePart
+	(*MergeReport)(nil),            // 54: sheaf.wire.v1.MergeReport
+	(*NodeError)(nil),              // 55: sheaf.wire.v1.NodeError
+	(*MergeReportReply)(nil),       // 56: sheaf.wire.v1.MergeReportReply
+	(*SealResultRequest)(nil),      // 57: sheaf.wire.v1.SealResultRequest
+	(*SealResultResponse)(nil),     // 58: sheaf.wire.v1.SealResultResponse
+	(*ReadSecretsRequest)(nil),     // 59: sheaf.wire.v1.ReadSecretsRequest
+	(*ReadSecretsResponse)(nil),    // 60: sheaf.wire.v1.ReadSecretsResponse
+	(*SecretValue)(nil),            // 61: sheaf.wire.v1.SecretValue
+	(*FindHolderRequest)(nil),      // 62: sheaf.wire.v1.FindHolderRequest
+	(*FindHolderResponse)(nil),     // 63: sheaf.wire.v1.FindHolderResponse
+	(*FindCheckpointRequest)(nil),  // 64: sheaf.wire.v1.FindCheckpointRequest
+	(*FindCheckpointResponse)(nil), // 65: sheaf.wire.v1.FindCheckpointResponse
+	(*DrainSelfRequest)(nil),       // 66: sheaf.wire.v1.DrainSelfRequest
+	(*DrainSelfResponse)(nil),      // 67: sheaf.wire.v1.DrainSelfResponse
+	(*LeaderTermRequest)(nil),      // 68: sheaf.wire.v1.LeaderTermRequest
+	(*LeaderTermResponse)(nil),     // 69: sheaf.wire.v1.LeaderTermResponse
+	(*PreviewRequest)(nil),         // 70: sheaf.wire.v1.PreviewRequest
+	(*PreviewReply)(nil),           // 71: sheaf.wire.v1.PreviewReply
+	(*PreviewTotal)(nil),           // 72: sheaf.wire.v1.PreviewTotal
+	(*CheckoutRequest)(nil),        // 73: sheaf.wire.v1.CheckoutRequest
+	(*SurveyRequest)(nil),          // 74: sheaf.wire.v1.SurveyRequest
+	(*SurveyReply)(nil),            // 75: sheaf.wire.v1.SurveyReply
+	(*ReadLogRequest)(nil),         // 76: sheaf.wire.v1.ReadLogRequest
+	(*LogPiece)(nil),               // 77: sheaf.wire.v1.LogPiece
+	(*ReadRecordsRequest)(nil),     // 78: sheaf.wire.v1.ReadRecordsRequest
+	(*ReadRecordsReply)(nil),       // 79: sheaf.wire.v1.ReadRecordsReply
+	(*ReadTriesRequest)(nil),       // 80: sheaf.wire.v1.ReadTriesRequest
+	(*ReadTriesReply)(nil),         // 81: sheaf.wire.v1.ReadTriesReply
+	(*Try)(nil),                    // 82: sheaf.wire.v1.Try
+	(*ReadFailedRequest)(nil),      // 83: sheaf.wire.v1.ReadFailedRequest
+	(*FailedOutput)(nil),           // 84: sheaf.wire.v1.FailedOutput
+	(*ReadGapsRequest)(nil),        // 85: sheaf.wire.v1.ReadGapsRequest
+	(*Gaps)(nil),                   // 86: sheaf.wire.v1.Gaps
+	(*CheckTracesRequest)(nil),     // 87: sheaf.wire.v1.CheckTracesRequest
+	(*HostTrace)(nil),              // 88: sheaf.wire.v1.HostTrace
+	(*CheckTracesReply)(nil),       // 89: sheaf.wire.v1.CheckTracesReply
+	(*ReadFileRequest)(nil),        // 90: sheaf.wire.v1.ReadFileRequest
+	(*FilePiece)(nil),              // 91: sheaf.wire.v1.FilePiece
+	(*ReadResultRequest)(nil),      // 92: sheaf.wire.v1.ReadResultRequest
+	(*ResultPaths)(nil),            // 93: sheaf.wire.v1.ResultPaths
+	(*ResultPiece)(nil),            // 94: sheaf.wire.v1.ResultPiece
+	(*PackPiece)(nil),              // 95: sheaf.wire.v1.PackPiece
+	(*PutPackReply)(nil),           // 96: sheaf.wire.v1.PutPackReply
+	(*SpaceRequest)(nil),           // 97: sheaf.wire.v1.SpaceRequest
+	(*SpaceReply)(nil),             // 98: sheaf.wire.v1.SpaceReply
+	(*PushRequest)(nil),            // 99: sheaf.wire.v1.PushRequest
+	(*PushReply)(nil),              // 100: sheaf.wire.v1.PushReply
+	(*PublishRequest)(nil),         // 101: sheaf.wire.v1.PublishRequest
+	(*PublishReply)(nil),           // 102: sheaf.wire.v1.PublishReply
+	(*SwarmRequest)(nil),           // 103: sheaf.wire.v1.SwarmRequest
+	(*SwarmFile)(nil),              // 104: sheaf.wire.v1.SwarmFile
+	(*SwarmJoin)(nil),              // 105: sheaf.wire.v1.SwarmJoin
+	(*SwarmDone)(nil),              // 106: sheaf.wire.v1.SwarmDone
+	(*SwarmOrder)(nil),             // 107: sheaf.wire.v1.SwarmOrder
+	(*ReadSharedRequest)(nil),      // 108: sheaf.wire.v1.ReadSharedRequest
+	(*KeyringRequest)(nil),         // 109: sheaf.wire.v1.KeyringRequest
+	(*KeyringResponse)(nil),        // 110: sheaf.wire.v1.KeyringResponse
+	(*StatsRequest)(nil),           // 111: sheaf.wire.v1.StatsRequest
+	(*StatsResponse)(nil),          // 112: sheaf.wire.v1.StatsResponse
+	(*LeaveRequest)(nil),           // 113: sheaf.wire.v1.LeaveRequest
+	(*LeaveResponse)(nil),          // 114: sheaf.wire.v1.LeaveResponse
+	(*SharedPolicy)(nil),           // 115: sheaf.wire.v1.SharedPolicy
+	(*SharedNamespace)(nil),        // 116: sheaf.wire.v1.SharedNamespace
+	(*SharedToken)(nil),            // 117: sheaf.wire.v1.SharedToken
+	(*AccessChanges)(nil),          // 118: sheaf.wire.v1.AccessChanges
+	(*AccessFollower)(nil),         // 119: sheaf.wire.v1.AccessFollower
+	(*AccessUpdate)(nil),           // 120: sheaf.wire.v1.AccessUpdate
+	(*CopyManifestRequest)(nil),    // 121: sheaf.wire.v1.CopyManifestRequest
+	(*ListInputsRequest)(nil),      // 122: sheaf.wire.v1.ListInputsRequest
+	(*RelayedRecords)(nil),         // 123: sheaf.wire.v1.RelayedRecords
+	(*RelayedFile)(nil),            // 124: sheaf.wire.v1.RelayedFile
+	(*Guarantees_Run)(nil),         // 125: sheaf.wire.v1.Guarantees.Run
+	nil,                            // 126: sheaf.wire.v1.ManifestSeal.ResultsEntry
+	nil,                            // 127: sheaf.wire.v1.ManifestSeal.BroadcastsEntry
 }
 var file_wire_proto_depIdxs = []int32{
 	0,   // 0: sheaf.wire.v1.Executions.kind:type_name -> sheaf.wire.v1.Kind
@@ -10397,132 +10691,142 @@ var file_wire_proto_depIdxs = []int32{
 	3,   // 42: sheaf.wire.v1.FromServer.discard:type_name -> sheaf.wire.v1.Executions
 	30,  // 43: sheaf.wire.v1.FromServer.evict:type_name -> sheaf.wire.v1.Evict
 	29,  // 44: sheaf.wire.v1.FromServer.guarantees:type_name -> sheaf.wire.v1.Guarantees
-	123, // 45: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
+	125, // 45: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
 	3,   // 46: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
 	3,   // 47: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
 	45,  // 48: sheaf.wire.v1.Fetch.bucket:type_name -> sheaf.wire.v1.Bucket
 	3,   // 49: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
 	3,   // 50: sheaf.wire.v1.Welcome.start:type_name -> sheaf.wire.v1.Executions
 	3,   // 51: sheaf.wire.v1.Welcome.report:type_name -> sheaf.wire.v1.Executions
-	38,  // 52: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	39,  // 53: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	41,  // 54: sheaf.wire.v1.PutManifestRequest.locality:type_name -> sheaf.wire.v1.Locality
-	3,   // 55: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
-	45,  // 56: sheaf.wire.v1.DataClaims.bucket:type_name -> sheaf.wire.v1.Bucket
-	50,  // 57: sheaf.wire.v1.MergeReport.attempt:type_name -> sheaf.wire.v1.ReadOutputsRequest
-	53,  // 58: sheaf.wire.v1.MergeReport.relayed:type_name -> sheaf.wire.v1.NodeError
-	53,  // 59: sheaf.wire.v1.MergeReport.unreachable:type_name -> sheaf.wire.v1.NodeError
-	1,   // 60: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
-	59,  // 61: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
-	3,   // 62: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
-	3,   // 63: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
-	2,   // 64: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
-	70,  // 65: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
-	80,  // 66: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
-	86,  // 67: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
-	91,  // 68: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
-	4,   // 69: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
-	7,   // 70: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
-	88,  // 71: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
-	102, // 72: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
-	103, // 73: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
-	104, // 74: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
-	113, // 75: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
-	114, // 76: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
-	115, // 77: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
-	116, // 78: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
-	76,  // 79: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
-	88,  // 80: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
-	0,   // 81: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
-	8,   // 82: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 83: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
-	40,  // 84: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
-	43,  // 85: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
-	50,  // 86: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
-	55,  // 87: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
-	57,  // 88: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
-	60,  // 89: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
-	62,  // 90: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
-	64,  // 91: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
-	66,  // 92: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
-	52,  // 93: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
-	68,  // 94: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
-	74,  // 95: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
-	76,  // 96: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
-	78,  // 97: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
-	83,  // 98: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
-	81,  // 99: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
-	88,  // 100: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
-	90,  // 101: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
-	72,  // 102: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
-	71,  // 103: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
-	97,  // 104: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
-	93,  // 105: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
-	95,  // 106: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
-	85,  // 107: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
-	99,  // 108: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
-	101, // 109: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
-	106, // 110: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
-	46,  // 111: sheaf.wire.v1.Nodes.Place:input_type -> sheaf.wire.v1.PlaceRequest
-	48,  // 112: sheaf.wire.v1.Nodes.Probe:input_type -> sheaf.wire.v1.ProbeRequest
-	107, // 113: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
-	109, // 114: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
-	111, // 115: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
-	117, // 116: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
-	8,   // 117: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 118: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
-	119, // 119: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
-	120, // 120: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	72,  // 121: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
-	121, // 122: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	122, // 123: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	9,   // 124: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	28,  // 125: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	42,  // 126: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	38,  // 127: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	51,  // 128: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	56,  // 129: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	58,  // 130: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	61,  // 131: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
-	63,  // 132: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
-	65,  // 133: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
-	67,  // 134: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
-	54,  // 135: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
-	69,  // 136: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	75,  // 137: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	77,  // 138: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	79,  // 139: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	84,  // 140: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	82,  // 141: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	89,  // 142: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	92,  // 143: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	73,  // 144: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	92,  // 145: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
-	98,  // 146: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
-	94,  // 147: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
-	96,  // 148: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
-	87,  // 149: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
-	100, // 150: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
-	105, // 151: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
-	89,  // 152: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
-	47,  // 153: sheaf.wire.v1.Nodes.Place:output_type -> sheaf.wire.v1.PlaceReply
-	49,  // 154: sheaf.wire.v1.Nodes.Probe:output_type -> sheaf.wire.v1.ProbeReply
-	108, // 155: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	110, // 156: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	112, // 157: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	118, // 158: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	9,   // 159: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	28,  // 160: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	40,  // 161: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	40,  // 162: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	73,  // 163: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
-	77,  // 164: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	89,  // 165: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	124, // [124:166] is the sub-list for method output_type
-	82,  // [82:124] is the sub-list for method input_type
-	82,  // [82:82] is the sub-list for extension type_name
-	82,  // [82:82] is the sub-list for extension extendee
-	0,   // [0:82] is the sub-list for field type_name
+	126, // 52: sheaf.wire.v1.ManifestSeal.results:type_name -> sheaf.wire.v1.ManifestSeal.ResultsEntry
+	127, // 53: sheaf.wire.v1.ManifestSeal.broadcasts:type_name -> sheaf.wire.v1.ManifestSeal.BroadcastsEntry
+	38,  // 54: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	39,  // 55: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	41,  // 56: sheaf.wire.v1.PutManifestRequest.locality:type_name -> sheaf.wire.v1.Locality
+	3,   // 57: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
+	45,  // 58: sheaf.wire.v1.DataClaims.bucket:type_name -> sheaf.wire.v1.Bucket
+	90,  // 59: sheaf.wire.v1.HomeInput.file:type_name -> sheaf.wire.v1.ReadFileRequest
+	53,  // 60: sheaf.wire.v1.HomeInput.whole:type_name -> sheaf.wire.v1.WholePart
+	50,  // 61: sheaf.wire.v1.MergeReport.attempt:type_name -> sheaf.wire.v1.ReadOutputsRequest
+	55,  // 62: sheaf.wire.v1.MergeReport.relayed:type_name -> sheaf.wire.v1.NodeError
+	55,  // 63: sheaf.wire.v1.MergeReport.unreachable:type_name -> sheaf.wire.v1.NodeError
+	1,   // 64: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
+	61,  // 65: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
+	3,   // 66: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
+	3,   // 67: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
+	2,   // 68: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
+	72,  // 69: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
+	82,  // 70: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
+	88,  // 71: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
+	93,  // 72: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
+	4,   // 73: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
+	7,   // 74: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
+	90,  // 75: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
+	104, // 76: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
+	105, // 77: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
+	106, // 78: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
+	115, // 79: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
+	116, // 80: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
+	117, // 81: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
+	118, // 82: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
+	78,  // 83: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
+	90,  // 84: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
+	0,   // 85: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
+	8,   // 86: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 87: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
+	40,  // 88: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
+	43,  // 89: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
+	50,  // 90: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
+	57,  // 91: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
+	59,  // 92: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
+	62,  // 93: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
+	64,  // 94: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
+	66,  // 95: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
+	68,  // 96: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
+	54,  // 97: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
+	52,  // 98: sheaf.wire.v1.Servers.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
+	70,  // 99: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
+	76,  // 100: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
+	78,  // 101: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
+	80,  // 102: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
+	85,  // 103: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
+	83,  // 104: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
+	90,  // 105: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
+	92,  // 106: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
+	74,  // 107: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
+	73,  // 108: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
+	99,  // 109: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
+	95,  // 110: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
+	97,  // 111: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
+	87,  // 112: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
+	101, // 113: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
+	103, // 114: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
+	108, // 115: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
+	46,  // 116: sheaf.wire.v1.Nodes.Place:input_type -> sheaf.wire.v1.PlaceRequest
+	48,  // 117: sheaf.wire.v1.Nodes.Probe:input_type -> sheaf.wire.v1.ProbeRequest
+	52,  // 118: sheaf.wire.v1.Nodes.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
+	109, // 119: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
+	111, // 120: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
+	113, // 121: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
+	119, // 122: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
+	8,   // 123: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 124: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
+	121, // 125: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
+	122, // 126: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
+	74,  // 127: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	52,  // 128: sheaf.wire.v1.Regions.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
+	123, // 129: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	124, // 130: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	9,   // 131: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	28,  // 132: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	42,  // 133: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	38,  // 134: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	51,  // 135: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	58,  // 136: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	60,  // 137: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	63,  // 138: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
+	65,  // 139: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
+	67,  // 140: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
+	69,  // 141: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
+	56,  // 142: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
+	91,  // 143: sheaf.wire.v1.Servers.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
+	71,  // 144: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	77,  // 145: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	79,  // 146: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	81,  // 147: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	86,  // 148: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	84,  // 149: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	91,  // 150: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	94,  // 151: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	75,  // 152: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	94,  // 153: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
+	100, // 154: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
+	96,  // 155: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
+	98,  // 156: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
+	89,  // 157: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
+	102, // 158: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
+	107, // 159: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
+	91,  // 160: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
+	47,  // 161: sheaf.wire.v1.Nodes.Place:output_type -> sheaf.wire.v1.PlaceReply
+	49,  // 162: sheaf.wire.v1.Nodes.Probe:output_type -> sheaf.wire.v1.ProbeReply
+	91,  // 163: sheaf.wire.v1.Nodes.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
+	110, // 164: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	112, // 165: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	114, // 166: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	120, // 167: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	9,   // 168: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	28,  // 169: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	40,  // 170: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	40,  // 171: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	75,  // 172: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	91,  // 173: sheaf.wire.v1.Regions.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
+	79,  // 174: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	91,  // 175: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	131, // [131:176] is the sub-list for method output_type
+	86,  // [86:131] is the sub-list for method input_type
+	86,  // [86:86] is the sub-list for extension type_name
+	86,  // [86:86] is the sub-list for extension extendee
+	0,   // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }
@@ -10561,13 +10865,13 @@ func file_wire_proto_init() {
 		(*PutManifestRequest_Chunk)(nil),
 		(*PutManifestRequest_Seal)(nil),
 	}
-	file_wire_proto_msgTypes[66].OneofWrappers = []any{
+	file_wire_proto_msgTypes[68].OneofWrappers = []any{
 		(*PreviewReply_PartitionJson)(nil),
 		(*PreviewReply_Total)(nil),
 		(*PreviewReply_Chunk)(nil),
 		(*PreviewReply_Piece)(nil),
 	}
-	file_wire_proto_msgTypes[98].OneofWrappers = []any{
+	file_wire_proto_msgTypes[100].OneofWrappers = []any{
 		(*SwarmRequest_File)(nil),
 		(*SwarmRequest_Join)(nil),
 		(*SwarmRequest_Done)(nil),
@@ -10578,7 +10882,7 @@ func file_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_proto_rawDesc), len(file_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   121,
+			NumMessages:   125,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

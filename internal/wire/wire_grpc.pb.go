@@ -34,6 +34,7 @@ const (
 	Servers_DrainSelf_FullMethodName      = "/sheaf.wire.v1.Servers/DrainSelf"
 	Servers_LeaderTerm_FullMethodName     = "/sheaf.wire.v1.Servers/LeaderTerm"
 	Servers_ReportMerge_FullMethodName    = "/sheaf.wire.v1.Servers/ReportMerge"
+	Servers_ReadFromHome_FullMethodName   = "/sheaf.wire.v1.Servers/ReadFromHome"
 )
 
 // ServersClient is the client API for Servers service.
@@ -55,6 +56,7 @@ type ServersClient interface {
 	DrainSelf(ctx context.Context, in *DrainSelfRequest, opts ...grpc.CallOption) (*DrainSelfResponse, error)
 	LeaderTerm(ctx context.Context, in *LeaderTermRequest, opts ...grpc.CallOption) (*LeaderTermResponse, error)
 	ReportMerge(ctx context.Context, in *MergeReport, opts ...grpc.CallOption) (*MergeReportReply, error)
+	ReadFromHome(ctx context.Context, in *HomeInput, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error)
 }
 
 type serversClient struct {
@@ -209,6 +211,25 @@ func (c *serversClient) ReportMerge(ctx context.Context, in *MergeReport, opts .
 	return out, nil
 }
 
+func (c *serversClient) ReadFromHome(ctx context.Context, in *HomeInput, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Servers_ServiceDesc.Streams[4], Servers_ReadFromHome_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[HomeInput, FilePiece]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Servers_ReadFromHomeClient = grpc.ServerStreamingClient[FilePiece]
+
 // ServersServer is the server API for Servers service.
 // All implementations must embed UnimplementedServersServer
 // for forward compatibility.
@@ -228,6 +249,7 @@ type ServersServer interface {
 	DrainSelf(context.Context, *DrainSelfRequest) (*DrainSelfResponse, error)
 	LeaderTerm(context.Context, *LeaderTermRequest) (*LeaderTermResponse, error)
 	ReportMerge(context.Context, *MergeReport) (*MergeReportReply, error)
+	ReadFromHome(*HomeInput, grpc.ServerStreamingServer[FilePiece]) error
 	mustEmbedUnimplementedServersServer()
 }
 
@@ -273,6 +295,9 @@ func (UnimplementedServersServer) LeaderTerm(context.Context, *LeaderTermRequest
 }
 func (UnimplementedServersServer) ReportMerge(context.Context, *MergeReport) (*MergeReportReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportMerge not implemented")
+}
+func (UnimplementedServersServer) ReadFromHome(*HomeInput, grpc.ServerStreamingServer[FilePiece]) error {
+	return status.Error(codes.Unimplemented, "method ReadFromHome not implemented")
 }
 func (UnimplementedServersServer) mustEmbedUnimplementedServersServer() {}
 func (UnimplementedServersServer) testEmbeddedByValue()                 {}
@@ -475,6 +500,17 @@ func _Servers_ReportMerge_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Servers_ReadFromHome_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(HomeInput)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ServersServer).ReadFromHome(m, &grpc.GenericServerStream[HomeInput, FilePiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Servers_ReadFromHomeServer = grpc.ServerStreamingServer[FilePiece]
+
 // Servers_ServiceDesc is the grpc.ServiceDesc for Servers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -538,30 +574,36 @@ var Servers_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _Servers_ReadOutputs_Handler,
 			ServerStreams: true,
 		},
+		{
+			StreamName:    "ReadFromHome",
+			Handler:       _Servers_ReadFromHome_Handler,
+			ServerStreams: true,
+		},
 	},
 	Metadata: "wire.proto",
 }
 
 const (
-	Nodes_Preview_FullMethodName     = "/sheaf.wire.v1.Nodes/Preview"
-	Nodes_ReadLog_FullMethodName     = "/sheaf.wire.v1.Nodes/ReadLog"
-	Nodes_ReadRecords_FullMethodName = "/sheaf.wire.v1.Nodes/ReadRecords"
-	Nodes_ReadTries_FullMethodName   = "/sheaf.wire.v1.Nodes/ReadTries"
-	Nodes_ReadGaps_FullMethodName    = "/sheaf.wire.v1.Nodes/ReadGaps"
-	Nodes_ReadFailed_FullMethodName  = "/sheaf.wire.v1.Nodes/ReadFailed"
-	Nodes_ReadFile_FullMethodName    = "/sheaf.wire.v1.Nodes/ReadFile"
-	Nodes_ReadResult_FullMethodName  = "/sheaf.wire.v1.Nodes/ReadResult"
-	Nodes_Survey_FullMethodName      = "/sheaf.wire.v1.Nodes/Survey"
-	Nodes_Checkout_FullMethodName    = "/sheaf.wire.v1.Nodes/Checkout"
-	Nodes_Push_FullMethodName        = "/sheaf.wire.v1.Nodes/Push"
-	Nodes_PutPack_FullMethodName     = "/sheaf.wire.v1.Nodes/PutPack"
-	Nodes_Space_FullMethodName       = "/sheaf.wire.v1.Nodes/Space"
-	Nodes_CheckTraces_FullMethodName = "/sheaf.wire.v1.Nodes/CheckTraces"
-	Nodes_Publish_FullMethodName     = "/sheaf.wire.v1.Nodes/Publish"
-	Nodes_Swarm_FullMethodName       = "/sheaf.wire.v1.Nodes/Swarm"
-	Nodes_ReadShared_FullMethodName  = "/sheaf.wire.v1.Nodes/ReadShared"
-	Nodes_Place_FullMethodName       = "/sheaf.wire.v1.Nodes/Place"
-	Nodes_Probe_FullMethodName       = "/sheaf.wire.v1.Nodes/Probe"
+	Nodes_Preview_FullMethodName      = "/sheaf.wire.v1.Nodes/Preview"
+	Nodes_ReadLog_FullMethodName      = "/sheaf.wire.v1.Nodes/ReadLog"
+	Nodes_ReadRecords_FullMethodName  = "/sheaf.wire.v1.Nodes/ReadRecords"
+	Nodes_ReadTries_FullMethodName    = "/sheaf.wire.v1.Nodes/ReadTries"
+	Nodes_ReadGaps_FullMethodName     = "/sheaf.wire.v1.Nodes/ReadGaps"
+	Nodes_ReadFailed_FullMethodName   = "/sheaf.wire.v1.Nodes/ReadFailed"
+	Nodes_ReadFile_FullMethodName     = "/sheaf.wire.v1.Nodes/ReadFile"
+	Nodes_ReadResult_FullMethodName   = "/sheaf.wire.v1.Nodes/ReadResult"
+	Nodes_Survey_FullMethodName       = "/sheaf.wire.v1.Nodes/Survey"
+	Nodes_Checkout_FullMethodName     = "/sheaf.wire.v1.Nodes/Checkout"
+	Nodes_Push_FullMethodName         = "/sheaf.wire.v1.Nodes/Push"
+	Nodes_PutPack_FullMethodName      = "/sheaf.wire.v1.Nodes/PutPack"
+	Nodes_Space_FullMethodName        = "/sheaf.wire.v1.Nodes/Space"
+	Nodes_CheckTraces_FullMethodName  = "/sheaf.wire.v1.Nodes/CheckTraces"
+	Nodes_Publish_FullMethodName      = "/sheaf.wire.v1.Nodes/Publish"
+	Nodes_Swarm_FullMethodName        = "/sheaf.wire.v1.Nodes/Swarm"
+	Nodes_ReadShared_FullMethodName   = "/sheaf.wire.v1.Nodes/ReadShared"
+	Nodes_Place_FullMethodName        = "/sheaf.wire.v1.Nodes/Place"
+	Nodes_Probe_FullMethodName        = "/sheaf.wire.v1.Nodes/Probe"
+	Nodes_ReadFromHome_FullMethodName = "/sheaf.wire.v1.Nodes/ReadFromHome"
 )
 
 // NodesClient is the client API for Nodes service.
@@ -589,6 +631,7 @@ type NodesClient interface {
 	ReadShared(ctx context.Context, in *ReadSharedRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error)
 	Place(ctx context.Context, in *PlaceRequest, opts ...grpc.CallOption) (*PlaceReply, error)
 	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ProbeReply], error)
+	ReadFromHome(ctx context.Context, in *HomeInput, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error)
 }
 
 type nodesClient struct {
@@ -891,6 +934,25 @@ func (c *nodesClient) Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_ProbeClient = grpc.ServerStreamingClient[ProbeReply]
 
+func (c *nodesClient) ReadFromHome(ctx context.Context, in *HomeInput, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[14], Nodes_ReadFromHome_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[HomeInput, FilePiece]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_ReadFromHomeClient = grpc.ServerStreamingClient[FilePiece]
+
 // NodesServer is the server API for Nodes service.
 // All implementations must embed UnimplementedNodesServer
 // for forward compatibility.
@@ -916,6 +978,7 @@ type NodesServer interface {
 	ReadShared(*ReadSharedRequest, grpc.ServerStreamingServer[FilePiece]) error
 	Place(context.Context, *PlaceRequest) (*PlaceReply, error)
 	Probe(*ProbeRequest, grpc.ServerStreamingServer[ProbeReply]) error
+	ReadFromHome(*HomeInput, grpc.ServerStreamingServer[FilePiece]) error
 	mustEmbedUnimplementedNodesServer()
 }
 
@@ -982,6 +1045,9 @@ func (UnimplementedNodesServer) Place(context.Context, *PlaceRequest) (*PlaceRep
 }
 func (UnimplementedNodesServer) Probe(*ProbeRequest, grpc.ServerStreamingServer[ProbeReply]) error {
 	return status.Error(codes.Unimplemented, "method Probe not implemented")
+}
+func (UnimplementedNodesServer) ReadFromHome(*HomeInput, grpc.ServerStreamingServer[FilePiece]) error {
+	return status.Error(codes.Unimplemented, "method ReadFromHome not implemented")
 }
 func (UnimplementedNodesServer) mustEmbedUnimplementedNodesServer() {}
 func (UnimplementedNodesServer) testEmbeddedByValue()               {}
@@ -1232,6 +1298,17 @@ func _Nodes_Probe_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_ProbeServer = grpc.ServerStreamingServer[ProbeReply]
 
+func _Nodes_ReadFromHome_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(HomeInput)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(NodesServer).ReadFromHome(m, &grpc.GenericServerStream[HomeInput, FilePiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_ReadFromHomeServer = grpc.ServerStreamingServer[FilePiece]
+
 // Nodes_ServiceDesc is the grpc.ServiceDesc for Nodes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1331,6 +1408,11 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Probe",
 			Handler:       _Nodes_Probe_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ReadFromHome",
+			Handler:       _Nodes_ReadFromHome_Handler,
 			ServerStreams: true,
 		},
 	},
@@ -1594,6 +1676,7 @@ const (
 	Regions_CopyManifest_FullMethodName = "/sheaf.wire.v1.Regions/CopyManifest"
 	Regions_ListInputs_FullMethodName   = "/sheaf.wire.v1.Regions/ListInputs"
 	Regions_SurveyInputs_FullMethodName = "/sheaf.wire.v1.Regions/SurveyInputs"
+	Regions_ReadFromHome_FullMethodName = "/sheaf.wire.v1.Regions/ReadFromHome"
 )
 
 // RegionsClient is the client API for Regions service.
@@ -1614,6 +1697,8 @@ type RegionsClient interface {
 	ListInputs(ctx context.Context, in *ListInputsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[PutManifestRequest], error)
 	// SurveyInputs returns the digests of inputs that only this region can read, for a trigger of the caller.
 	SurveyInputs(ctx context.Context, in *SurveyRequest, opts ...grpc.CallOption) (*SurveyReply, error)
+	// ReadFromHome sends a part of an upload or a result to a region whose share names it.
+	ReadFromHome(ctx context.Context, in *HomeInput, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error)
 }
 
 type regionsClient struct {
@@ -1708,6 +1793,25 @@ func (c *regionsClient) SurveyInputs(ctx context.Context, in *SurveyRequest, opt
 	return out, nil
 }
 
+func (c *regionsClient) ReadFromHome(ctx context.Context, in *HomeInput, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Regions_ServiceDesc.Streams[4], Regions_ReadFromHome_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[HomeInput, FilePiece]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Regions_ReadFromHomeClient = grpc.ServerStreamingClient[FilePiece]
+
 // RegionsServer is the server API for Regions service.
 // All implementations must embed UnimplementedRegionsServer
 // for forward compatibility.
@@ -1726,6 +1830,8 @@ type RegionsServer interface {
 	ListInputs(*ListInputsRequest, grpc.ServerStreamingServer[PutManifestRequest]) error
 	// SurveyInputs returns the digests of inputs that only this region can read, for a trigger of the caller.
 	SurveyInputs(context.Context, *SurveyRequest) (*SurveyReply, error)
+	// ReadFromHome sends a part of an upload or a result to a region whose share names it.
+	ReadFromHome(*HomeInput, grpc.ServerStreamingServer[FilePiece]) error
 	mustEmbedUnimplementedRegionsServer()
 }
 
@@ -1753,6 +1859,9 @@ func (UnimplementedRegionsServer) ListInputs(*ListInputsRequest, grpc.ServerStre
 }
 func (UnimplementedRegionsServer) SurveyInputs(context.Context, *SurveyRequest) (*SurveyReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method SurveyInputs not implemented")
+}
+func (UnimplementedRegionsServer) ReadFromHome(*HomeInput, grpc.ServerStreamingServer[FilePiece]) error {
+	return status.Error(codes.Unimplemented, "method ReadFromHome not implemented")
 }
 func (UnimplementedRegionsServer) mustEmbedUnimplementedRegionsServer() {}
 func (UnimplementedRegionsServer) testEmbeddedByValue()                 {}
@@ -1847,6 +1956,17 @@ func _Regions_SurveyInputs_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Regions_ReadFromHome_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(HomeInput)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(RegionsServer).ReadFromHome(m, &grpc.GenericServerStream[HomeInput, FilePiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Regions_ReadFromHomeServer = grpc.ServerStreamingServer[FilePiece]
+
 // Regions_ServiceDesc is the grpc.ServiceDesc for Regions service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1884,6 +2004,11 @@ var Regions_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "ListInputs",
 			Handler:       _Regions_ListInputs_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ReadFromHome",
+			Handler:       _Regions_ReadFromHome_Handler,
 			ServerStreams: true,
 		},
 	},

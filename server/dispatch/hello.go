@@ -257,8 +257,10 @@ func IsForeign(h *wire.Hello, i int, snap *state.Snapshot) bool {
 	if r == nil {
 		return false
 	}
-	return i >= len(h.Created) || h.Created[i] != r.Created || i < len(h.Manifest) && len(h.Manifest[i]) > 0 &&
-		string(h.Manifest[i]) != string(r.Manifest.Root[:])
+	region, _ := sheaf.RegionOfNode(sheaf.NodeID(h.Node))
+	root := r.SharedRoot(region)
+	return i >= len(h.Created) || h.Created[i] != r.Created ||
+		i < len(h.Manifest) && len(h.Manifest[i]) > 0 && string(h.Manifest[i]) != string(root[:])
 }
 
 // withoutForeign returns the Hello of a region without the executions of foreign runs.

@@ -35,7 +35,7 @@ var kinds = [...]kind{
 	newKind(5, (*step).nodeLost, (*NodeLost).level, changesNodesAndAnyRun),
 	newKind(6, (*step).registerJob, (*RegisterJob).level, changesRun),
 	newKind(7, (*step).putChunk, anyLevel, (*PutChunk).effects),
-	newKind(8, (*step).sealManifest, anyLevel, (*SealManifest).effects),
+	newKind(8, (*step).sealManifest, (*SealManifest).level, (*SealManifest).effects),
 	newKind(9, (*step).applyPlan, anyLevel, (*ApplyPlan).effects),
 	newKind(10, (*step).commitPartitions, (*CommitPartitions).level, (*CommitPartitions).effects),
 	newKind(11, (*step).release, anyLevel, (*Release).effects),
@@ -241,7 +241,7 @@ func messageFields(d protoreflect.MessageDescriptor) []protoreflect.FieldDescrip
 	}
 	var list []protoreflect.FieldDescriptor
 	for i := range d.Fields().Len() {
-		if f := d.Fields().Get(i); f.Message() != nil {
+		if f := d.Fields().Get(i); f.Message() != nil && !f.IsMap() { // the maps of commands hold only strings
 			list = append(list, f)
 		}
 	}

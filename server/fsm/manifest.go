@@ -3,6 +3,7 @@ package fsm
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -140,6 +141,11 @@ func (s *step) sealManifest(c *SealManifest) error {
 	}
 	s.reply.Sealed, s.reply.Contiguous = true, k.Chunks
 	s.reply.Verdict = wire.Verdict_VERDICT_COMMITTED
+	if input := recordVersions(r, k); input != "" {
+		s.stop(r, state.StopSplit, fmt.Sprintf("regions have different versions of broadcast input %q: "+
+			"copy it with `rsync -a`, which keeps the modification times, or upload it", input))
+		return nil
+	}
 	if r.Spread != nil && !s.finishListing(r, k) {
 		return nil
 	}
@@ -153,7 +159,7 @@ func (s *step) sealManifest(c *SealManifest) error {
 		s.stop(r, state.StopSplit, "the split matched nothing")
 		return nil
 	}
-	if row.Image == "" {
+	if comparesByRegion := r.Spread != nil && r.Job.Reuse; row.Image == "" && !comparesByRegion {
 		row.Image = k.ImageDigest
 	}
 	if r.Share != nil {
@@ -201,17 +207,49 @@ func (s *step) sealDraft(r *state.RunTxn, k *wire.ManifestSeal) error {
 	return nil
 }
 
+// recordVersions stores the versions of inputs that a split has found, unless an earlier listing has. It returns a broadcast input whose
+// version differs from the earlier one, or "".
+func recordVersions(r *state.RunTxn, k *wire.ManifestSeal) (differs string) {
+	m := &r.Change().Manifest
+	for _, in := range r.Job.Inputs {
+		if result := k.Results[in.Name]; in.Latest && result != "" && m.Results[in.Name] == "" {
+			m.Results = withEntry(m.Results, in.Name, result)
+		}
+		switch identity, earlier := k.Broadcasts[in.Name], m.Broadcasts[in.Name]; {
+		case identity == "" || r.Spread == nil && r.Share == nil:
+		case earlier == "":
+			m.Broadcasts = withEntry(m.Broadcasts, in.Name, identity)
+		case earlier != identity:
+			differs = in.Name
+		}
+	}
+	return differs
+}
+
+// withEntry returns a copy of a map with another entry.
+func withEntry(m map[string]string, key, value string) map[string]string {
+	all := map[string]string{key: value}
+	maps.Copy(all, m)
+	return all
+}
+
 // finishListing records that a group of inputs is listed, and reports whether it was the last one.
 func (s *step) finishListing(r *state.RunTxn, k *wire.ManifestSeal) bool {
 	region, last := r.Listing()
 	x := s.writableSpread(r)
-	if k.Partitions > 0 {
+	if r.Job.Split == nil {
+		x.Parts = countedParts(r.Job)
+	} else if k.Partitions > 0 {
 		x.Parts = append(slices.Clip(x.Parts),
 			state.Part{First: r.Manifest.Partitions - k.Partitions, Count: k.Partitions, Region: region, Bound: region != ""})
 	}
 	x.Listed, x.Chunks, x.Writer = x.Listed+1, uint32(len(r.Manifest.Chunks)), k.SplitAttempt
-	if n := s.Node(sheaf.NodeID(k.Node)); n.Remote == "" && (x.Lister == 0 || region != "") {
+	n := s.Node(sheaf.NodeID(k.Node))
+	if n.Remote == "" && (x.Lister == 0 || region != "") {
 		x.Lister = n.Number
+	}
+	if n.Remote == "" && r.Job.Reuse && r.Image == "" { // the shares of other regions have their own
+		r.Change().Image = k.ImageDigest
 	}
 	if !last {
 		row := r.Change()

@@ -13,7 +13,8 @@ func (s *step) startReduceOrMerge(r *state.RunTxn) {
 	row := r.Change()
 	row.Merge = state.Exec{Fence: row.Merge.Fence}
 	row.Status = sheaf.RunMerging
-	if row.Job.Reduce == nil || row.Reduce.Done || row.Reduce.Error != "" || r.Stop != state.StopNone ||
+	publishesNothing := row.Job.Publish.IsSelective() && !r.HasOutputs()
+	if row.Job.Reduce == nil || publishesNothing || row.Reduce.Done || row.Reduce.Error != "" || r.Stop != state.StopNone ||
 		c.Failed+c.Cancelled > row.Job.Failure.Tolerate.Of(c.Total) {
 		return
 	}

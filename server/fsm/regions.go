@@ -61,7 +61,6 @@ func (s *step) countRegionFailure(r *state.RunTxn, n *state.Node, f *endFailure)
 
 // distribute decides which regions may run which partitions of a new run.
 func (s *step) distribute(r *state.Run, home string) error {
-	m := r.Job.Multiregion
 	switch {
 	case s.Level() < level.Regions:
 		return sheaf.Conflict.Errorf("runs over several regions need level %d of the log, and it is at level %d", level.Regions, s.Level()).
@@ -70,26 +69,34 @@ func (s *step) distribute(r *state.Run, home string) error {
 		return sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
 			WithHint("remove the multiregion block, or submit the job to a region of a federation")
 	}
-	r.Spread = &state.Spread{Home: home}
-	if r.Partitions == nil {
-		return nil // the seal of the manifest does it
+	r.Spread = &state.Spread{Home: home, IsPrivate: s.Level() >= level.Shares}
+	if r.Job.Split != nil {
+		return nil // the seals of its listings do it
 	}
-	if !m.HasShares() {
-		r.Spread.Parts = []state.Part{{Count: uint32(r.Partitions.Len())}}
-		return nil
+	r.Spread.Parts = countedParts(r.Job)
+	if last := r.Spread.Parts[len(r.Spread.Parts)-1]; int(last.First+last.Count) != r.Job.Count {
+		return sheaf.Invalid.Errorf("the regions have %d partitions together, and the job has %d", last.First+last.Count, r.Job.Count).
+			WithField("multiregion.regions").WithHint("leave out count of the job")
+	}
+	if r.Partitions == nil { // it has a split nevertheless
+		r.Spread.Parts = nil
+	}
+	return nil
+}
+
+// countedParts returns the parts of a job without a split.
+func countedParts(job *sheaf.Job) (parts []state.Part) {
+	if !job.Multiregion.HasShares() {
+		return []state.Part{{Count: uint32(job.Count)}}
 	}
 	first := uint32(0)
-	for _, x := range m.Regions {
+	for _, x := range job.Multiregion.Regions {
 		if x.Count > 0 {
-			r.Spread.Parts = append(r.Spread.Parts, state.Part{First: first, Count: uint32(x.Count), Region: x.Name})
+			parts = append(parts, state.Part{First: first, Count: uint32(x.Count), Region: x.Name})
 			first += uint32(x.Count)
 		}
 	}
-	if int(first) != r.Partitions.Len() {
-		return sheaf.Invalid.Errorf("the regions have %d partitions together, and the job has %d", first, r.Partitions.Len()).
-			WithField("multiregion.regions").WithHint("leave out count of the job")
-	}
-	return nil
+	return parts
 }
 
 // regionSilent applies the job's choice for a region that has been silent for too long. A region that never registered is silent too. No
@@ -150,7 +157,7 @@ func (s *step) regionSilent(c *RegionSilent) error {
 // needsRegion reports whether a run cannot end without a region: the region has partitions of it or their outputs, or only
 // that region may run some.
 func (s *step) needsRegion(r *state.RunTxn, n *state.Node) bool {
-	return r.Holds(n) || r.Awaits(n.Remote)
+	return r.Holds(n) || r.Awaits(n.Remote) || s.Origins().ReusesFrom(r.Run, n.Number)
 }
 
 // lastResort reports whether a region is the only one left for the partitions that any region may run.
@@ -160,7 +167,7 @@ func (s *step) lastResort(r *state.RunTxn, n *state.Node) bool {
 
 // invalidateOn invalidates the outputs that a region stores, and returns their number.
 func (s *step) invalidateOn(r *state.RunTxn, n *state.Node) (count int) {
-	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
+	for i, row := range s.storedIn(r, n) {
 		s.invalidate(r, i, row)
 		count++
 	}
@@ -197,7 +204,7 @@ func (s *step) moveFrom(r *state.RunTxn, n *state.Node, reason string, final boo
 		}
 	}
 	invalidated := 0
-	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
+	for i, row := range s.storedIn(r, n) {
 		if final || !r.Spread.PartAt(i).Bound {
 			s.invalidate(r, i, row)
 			invalidated++
@@ -222,7 +229,7 @@ func (s *step) skipRegion(r *state.RunTxn, n *state.Node, reason string) {
 		return
 	}
 	invalidated, last := 0, s.lastResort(r, n)
-	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
+	for i, row := range s.storedIn(r, n) {
 		s.invalidate(r, i, row)
 		invalidated++
 		s.failForRegion(r, i, reason)
@@ -252,6 +259,26 @@ func (s *step) rowsOn(r *state.RunTxn, n *state.Node, want sheaf.PartitionState)
 	return func(yield func(int, table.Row) bool) {
 		for i := range r.Partitions.RowsOn(want, n.Number) {
 			if row := r.Table().Row(i); row.State == want && row.Node == n.Number && !yield(i, row) {
+				return
+			}
+		}
+	}
+}
+
+// storedIn is rowsOn for the outputs that a region stores, including those that the run has reused.
+func (s *step) storedIn(r *state.RunTxn, n *state.Node) iter.Seq2[int, table.Row] {
+	var reused []int
+	for i := range s.Origins().ReusedOn(r.Run, n.Number) {
+		reused = append(reused, i)
+	}
+	return func(yield func(int, table.Row) bool) {
+		for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
+			if !yield(i, row) {
+				return
+			}
+		}
+		for _, i := range reused {
+			if row := r.Table().Row(i); row.State == sheaf.PartitionReused && !yield(i, row) {
 				return
 			}
 		}

@@ -90,7 +90,29 @@ func (c *RetryRun) level() (uint32, string) {
 	return level.First, ""
 }
 
+func (c *SealManifest) level() (uint32, string) {
+	if len(c.Seal.GetResults())+len(c.Seal.GetBroadcasts()) > 0 {
+		return level.Shares, "versions of inputs"
+	}
+	return level.First, ""
+}
+
+// sharesFeature names what a share needs [level.Shares] for, or returns "".
+func (c *RegisterJob) sharesFeature() string {
+	var job sheaf.Job
+	switch {
+	case c.Share == nil || json.Unmarshal(c.JobJson, &job) != nil:
+		return ""
+	case job.Reuse && c.Share.Lists == "": // an earlier leader would reuse its outputs for this region's job of that name
+		return "shares with reuse"
+	}
+	return level.SharesFeature(&job)
+}
+
 func (c *RegisterJob) level() (uint32, string) {
+	if feature := c.sharesFeature(); feature != "" {
+		return level.Shares, feature
+	}
 	switch required, feature := jobJSONLevel(c.JobJson); {
 	case required > level.Teams:
 		return required, feature

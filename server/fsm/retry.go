@@ -65,7 +65,7 @@ func (s *step) retryRun(c *RetryRun) error {
 	}
 	remerge, reduced := false, r.Reduce
 	if s.reply.Partitions == 0 {
-		remerge = c.Which == RetryRun_WHICH_FAILED && r.Status.Terminal() && r.Status != sheaf.RunSucceeded && r.HasOutputs() &&
+		remerge = c.Which == RetryRun_WHICH_FAILED && r.Status.Terminal() && r.Status != sheaf.RunSucceeded && r.NeedsMerge() &&
 			(!r.Result.Sealed || r.Reduce.Error != "" || r.Job.Publish != nil && !r.Result.Published) ||
 			c.Which == RetryRun_WHICH_LOST && r.Status.Terminal() && (s.reduceLost(r) || s.manifestLost(r))
 		if !remerge {
@@ -247,7 +247,8 @@ func (s *step) retrySplit(r *state.RunTxn, c *RetryRun) error {
 	row.Split = state.Exec{Fence: row.Split.Fence}
 	row.Manifest = state.Manifest{}
 	if row.Spread != nil {
-		row.Spread = &state.Spread{Home: row.Spread.Home, Silent: row.Spread.Silent, Removed: row.Spread.Removed}
+		row.Spread = &state.Spread{Home: row.Spread.Home, Silent: row.Spread.Silent, Removed: row.Spread.Removed,
+			IsPrivate: row.Spread.IsPrivate}
 	}
 	r.ForgetErrors()
 	s.reply.Status = row.Status

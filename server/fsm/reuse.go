@@ -63,7 +63,7 @@ type adoption struct {
 func (a *adoption) canReuse(source *state.Run) bool {
 	ok, known := a.eligible[source]
 	if !known {
-		ok = source != nil && source.Job.Reuse && source.Partitions != nil && source.Created < a.r.Created &&
+		ok = source != nil && source.Share == nil && source.Job.Reuse && source.Partitions != nil && source.Created < a.r.Created &&
 			source.Job.Namespace == a.r.Job.Namespace && source.Job.Name == a.r.Job.Name && taskKey(source) == a.key
 		a.eligible[source] = ok
 	}

@@ -83,10 +83,7 @@ func (s *step) registerJob(c *RegisterJob) error {
 	if err := s.resolveAfter(r); err != nil {
 		return err
 	}
-	if err := s.Pin(r); err != nil {
-		return err
-	}
-	if err := s.useUploads(job); err != nil {
+	if err := s.resolveInputs(r); err != nil {
 		return err
 	}
 	r.Submitter = c.Submitter
@@ -97,6 +94,17 @@ func (s *step) registerJob(c *RegisterJob) error {
 	}
 	s.reply.Status = row.Status
 	return nil
+}
+
+// resolveInputs finds the results and uploads that a new run reads. Those of a share are at its home.
+func (s *step) resolveInputs(r *state.Run) error {
+	if r.Share != nil && s.Level() >= level.Shares {
+		return nil
+	}
+	if err := s.Pin(r); err != nil {
+		return err
+	}
+	return s.useUploads(r.Job)
 }
 
 // cancelRun ends a run immediately. It does not change a finished run, nor one whose result is sealed and only needs to be published.
@@ -250,7 +258,7 @@ func (s *step) advance(r *state.RunTxn) {
 	if c := r.Counts(); c.Pending+c.Assigned > 0 || s.growMemory(r) {
 		return
 	}
-	if r.HasOutputs() && r.Stop != state.StopConflict { // outputs that are known to conflict need no merge attempt
+	if r.NeedsMerge() && r.Stop != state.StopConflict { // outputs that are known to conflict need no merge attempt
 		s.startReduceOrMerge(r)
 		return
 	}

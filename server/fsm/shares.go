@@ -16,8 +16,9 @@ import (
 
 // sameShare handles the registration of a run that exists, if one of the two is a share.
 func (s *step) sameShare(old *state.Run, c *Share) error {
+	needsNoManifest := !old.Job.Splits() && s.Level() >= level.Shares // it may have begun without reuse, before an upgrade
 	if old.Share == nil || c == nil || old.Share.Home != c.Home || old.Share.Cluster != c.Cluster || old.Share.Created != c.Created ||
-		string(old.Share.Manifest[:]) != string(c.manifest()) {
+		!needsNoManifest && string(old.Share.Manifest[:]) != string(c.manifest()) {
 		return sheaf.Conflict.Errorf("run %s exists in this region as another run", old.ID).WithField("id").WithHint("choose another ID")
 	}
 	if err := s.acceptHome(c); err != nil {

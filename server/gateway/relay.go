@@ -26,11 +26,12 @@ type request interface {
 
 // relayed lists the methods of lasting nodes that transient clients may call, with the types of their requests.
 var relayed = map[string]func() request{
-	wire.Nodes_ReadRecords_FullMethodName: func() request { return new(wire.ReadRecordsRequest) },
-	wire.Nodes_ReadFile_FullMethodName:    func() request { return new(wire.ReadFileRequest) },
-	wire.Nodes_ReadResult_FullMethodName:  func() request { return new(wire.ReadResultRequest) },
-	wire.Nodes_Push_FullMethodName:        func() request { return new(wire.PushRequest) },
-	wire.Nodes_Probe_FullMethodName:       func() request { return new(wire.ProbeRequest) },
+	wire.Nodes_ReadRecords_FullMethodName:  func() request { return new(wire.ReadRecordsRequest) },
+	wire.Nodes_ReadFile_FullMethodName:     func() request { return new(wire.ReadFileRequest) },
+	wire.Nodes_ReadResult_FullMethodName:   func() request { return new(wire.ReadResultRequest) },
+	wire.Nodes_Push_FullMethodName:         func() request { return new(wire.PushRequest) },
+	wire.Nodes_Probe_FullMethodName:        func() request { return new(wire.ProbeRequest) },
+	wire.Nodes_ReadFromHome_FullMethodName: func() request { return new(wire.HomeInput) },
 }
 
 // relay passes a call on to the lasting node that its header names, and stores nothing. It checks the namespace of the first request's

@@ -276,7 +276,7 @@ func (w *chainSim) startDay(day string) map[string]string {
 	w.change("a")
 	x := w.standing("a")
 	job, _ := x.Job().SetParameters(map[string]string{"day": day})
-	job, _ = periodic.JobForRun(job, time.Now())
+	job, _ = periodic.JobForRun(job, time.Now(), "global")
 	jobJSON, _ := json.Marshal(job)
 	w.apply(&fsm.StartStanding{Namespace: "default", Name: "a", Version: x.Version, Run: string(sheaf.NewRunID("a")), JobJson: jobJSON})
 	w.pass(time.Second)

@@ -135,7 +135,7 @@ func (w *chainSim) startOn(name string, reads []string) {
 		job.Inputs[i].Source = sheaf.ResultURL(string(w.newest(read[:1], scenarioMonth+read[1:]).id), "o")
 	}
 	job, _ = w.store.Snapshot().Inherit(job)
-	job, _ = periodic.JobForRun(job, time.Now())
+	job, _ = periodic.JobForRun(job, time.Now(), "global")
 	jobJSON, _ := json.Marshal(job)
 	w.apply(&fsm.StartStanding{Namespace: "default", Name: name, Version: x.Version, Run: string(sheaf.NewRunID(name)), JobJson: jobJSON,
 		Data: w.term.Triggers.InputDigests(w.t.Context(), x, job)})

@@ -123,7 +123,7 @@ func (t *Term) nodesChanged() {
 // reconcileRun passes a run to the components that have to act on its state.
 func (t *Term) reconcileRun(r *state.Run) {
 	if r.Spread != nil && r.Job.Split != nil {
-		t.lister.Wake()
+		t.Lister.Wake()
 	}
 	t.Conflicts.RunChanged(r)
 	t.retention.RunChanged(r)
@@ -176,7 +176,7 @@ func (t *Term) outputsInvalidated(id sheaf.RunID) {
 // placed hands a plan's executions to their node.
 func (t *Term) placed(node sheaf.NodeID, e *wire.Executions) {
 	if sheaf.IsRegionNode(node) && e.Kind == wire.Kind_KIND_SPLIT {
-		t.lister.Wake()
+		t.Lister.Wake()
 		return
 	}
 	t.Hub.Placed(node, e)

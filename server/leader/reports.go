@@ -64,6 +64,9 @@ func (t *Term) regionHeartbeat(region string, p *wire.Pulse) (changed bool) {
 		if x.Blocked != "" { // with every heartbeat, since a plan or a lost node may have added to its queue
 			t.retractor.Check(sheaf.RunID(x.Run))
 		}
+		if x.Waiting > 0 {
+			t.reclaimer.Wake()
+		}
 	}
 	return changed
 }

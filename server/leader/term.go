@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -96,15 +97,16 @@ type Term struct {
 	Skew      *clock.SkewDetector
 	Triggers  *standing.Poller
 	Regions   *multiregion.Monitor
+	Lister    *multiregion.Lister
 	Links     *link.Links // nil outside of a federation
 
 	rejections *rejection.Judge
 	retractor  *placement.Retractor
 	balancer   *placement.Balancer
+	reclaimer  *placement.Reclaimer
 	tails      *tail.Controller
 	retention  *retention.Reaper
 	adopter    *reuse.Adopter
-	lister     *multiregion.Lister
 	deadlines  *deadlineTimer
 
 	config     Config
@@ -126,10 +128,15 @@ func New(c Config) *Term {
 	t.rejections = rejection.NewJudge(env.Snapshot, func(snap *state.Snapshot, r *state.Run) []sheaf.NodeID {
 		return t.Evaluator.Preparers(snap, r)
 	})
+	var federation string
+	if c.Federation != nil {
+		federation = c.Federation.Name()
+	}
 	t.Hub = rpc.NewHub(rpc.HubConfig{
 		Term: c.Number, Lease: c.Lease, Log: t, Snapshot: env.Snapshot, Verify: c.Log.VerifyLeader, Barrier: c.Log.Barrier,
 		Renew: t.renew, NowMs: env.Clock.NowMs, Observer: t, Unstarted: t.Tracker.Unstarted, Logger: c.Logger, Restored: c.Restored,
 		Holders: func(snap *state.Snapshot) []*state.Node { return t.Evaluator.Holders(snap) }, Rejections: t.rejections,
+		Federation: federation, ConnectRegion: func(region string) (*grpc.ClientConn, error) { return c.Federation.Connect(region) },
 	})
 	plans := planner.New(t, env.Snapshot, t.placed)
 	t.Liveness = liveness.NewMonitor(env, liveness.Config{
@@ -139,18 +146,19 @@ func New(c Config) *Term {
 	t.Health = nodehealth.NewMonitor(env, t.nodesChanged)
 	t.Prober = reachability.NewProber(env, c.Node, t.nodesChanged)
 	t.Regions = multiregion.NewMonitor(env, t.Hub.Connected)
-	t.lister = multiregion.NewLister(env, t.Hub, c.Federation)
+	t.Lister = multiregion.NewLister(env, t.Hub, c.Federation)
 	t.Evaluator = &placement.Evaluator{
-		Env: env, Broker: t.Broker, Planner: plans, Tracker: t.Tracker, Health: t.Health, Regions: t.Regions, Lister: t.lister,
-		Suspected: t.Liveness.Suspected, Prober: t.Prober, OutputsGrace: c.OutputsGrace,
+		Env: env, Broker: t.Broker, Planner: plans, Tracker: t.Tracker, Health: t.Health, Regions: t.Regions, Lister: t.Lister,
+		Suspected: t.Liveness.Suspected, Prober: t.Prober, OutputsGrace: c.OutputsGrace, Federation: federation,
 	}
+	t.reclaimer = placement.NewReclaimer(t.Evaluator, t.Hub)
 	t.retractor = placement.NewRetractor(env, t.Hub, t.Regions)
 	t.Evaluator.Limiter, t.Evaluator.Preemptor = placement.NewLimiter(t.Evaluator, t.retractor), placement.NewPreemptor(t.Evaluator, t.Hub)
 	t.balancer = placement.NewBalancer(t.Evaluator, t.Hub)
 	t.tails = tail.New(env, t.Hub, t.Tracker, t.Evaluator, plans)
 	t.Drainer = drain.New(env, t.Hub, t.Evaluator.CannotServe)
 	t.Conflicts = conflict.NewDetector(env, c.Node)
-	t.adopter = reuse.NewAdopter(env, c.Store, c.ReuseNodes)
+	t.adopter = reuse.NewAdopter(env, c.Store, c.ReuseNodes, t.Lister.Probe)
 	t.Skew = &clock.SkewDetector{Peers: c.PeerClocks, Logger: env.Logger}
 	t.Triggers = standing.NewPoller(env, t.Skew, standing.Cluster{
 		Node: c.Node, Grant: t.Hub.Grant, FindReader: t.Evaluator.FindReader, Federation: c.Federation, OutputsGrace: c.OutputsGrace,
@@ -160,8 +168,8 @@ func New(c Config) *Term {
 	t.deadlines = &deadlineTimer{Loop: control.NewLoop(env)}
 	if c.Federation != nil {
 		t.Links = link.New(link.Config{Federation: c.Federation, Log: t, Store: c.Store, Placement: t.Evaluator, Admission: c.Admission,
-			Planner: plans, Logger: c.Logger})
-		t.components = []component{t.Links, t.lister}
+			Planner: plans, Queues: t.reclaimer, Logger: c.Logger})
+		t.components = []component{t.Links, t.Lister, t.reclaimer}
 	}
 	t.Recovery = recovery.New(env, t.Hub, t.Regions, t.Links, c.OutputsGrace)
 	t.components = append(t.components,

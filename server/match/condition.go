@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -79,11 +80,31 @@ func (c *condition) operand(n *sheaf.Node) (string, bool) {
 }
 
 // met reports whether the node meets the condition. A missing property differs from every value, and meets no other condition.
-func (c *condition) met(n *sheaf.Node) bool {
+func (c *condition) met(n *sheaf.Node, logLevel uint32) bool {
 	actual, ok := n.Property(c.property)
 	if !ok {
 		return c.Operator == "!="
 	}
+	switch alias := c.alias(n, logLevel); {
+	case alias == "":
+		return c.holds(n, actual)
+	case c.Operator == "!=":
+		return c.holds(n, actual) && c.holds(n, alias)
+	default:
+		return c.holds(n, actual) || c.holds(n, alias)
+	}
+}
+
+// alias returns the second value of the property, or "". A region has its configured name, and that in its federation.
+func (c *condition) alias(n *sheaf.Node, logLevel uint32) string {
+	if name := n.Attributes[sheaf.FederationAttribute]; c.property == "node.region" && name != n.Region && logLevel >= level.Shares {
+		return name
+	}
+	return ""
+}
+
+// holds reports whether one value of the node's property meets the condition.
+func (c *condition) holds(n *sheaf.Node, actual string) bool {
 	operand, ok := c.operand(n)
 	if !ok {
 		return false
@@ -98,12 +119,16 @@ func (c *condition) met(n *sheaf.Node) bool {
 }
 
 // explain returns why the node does not meet the condition.
-func (c *condition) explain(n *sheaf.Node) string {
+func (c *condition) explain(n *sheaf.Node, logLevel uint32) string {
 	actual, ok := n.Property(c.property)
 	if !ok {
 		return fmt.Sprintf("has no %s, and the job asks for %s %s", c.property, c.Operator, quote(c.Value))
 	}
-	return fmt.Sprintf("%s is %s, and the job asks for %s %s", c.property, quote(actual), c.Operator, quote(c.Value))
+	values := quote(actual)
+	if alias := c.alias(n, logLevel); alias != "" {
+		values = quote(alias) + " or " + values
+	}
+	return fmt.Sprintf("%s is %s, and the job asks for %s %s", c.property, values, c.Operator, quote(c.Value))
 }
 
 // maxQuoted limits how many bytes of a value a reason quotes.

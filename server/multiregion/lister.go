@@ -43,6 +43,8 @@ type Lister struct {
 
 	mu       sync.Mutex
 	listings map[sheaf.RunID]*listing
+
+	planned sync.Map // *state.Run by ID; see [Lister.Planned]
 }
 
 // listing is one split attempt in another region.
@@ -168,7 +170,7 @@ func (l *Lister) fetchManifest(ctx context.Context, x *listing) error {
 	defer cancel() // closes the stream if a part cannot be stored
 	stream, err := wire.NewRegionsClient(conn).ListInputs(ctx, &wire.ListInputsRequest{
 		Run: string(x.run), Created: r.Created, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), SplitAttempt: x.attempt,
-		JobJson: r.ListingJSON(x.region), FirstPartition: r.FirstListed(),
+		JobJson: state.EncodeJob(r.ListingJob(x.region)), FirstPartition: r.FirstListed(),
 	})
 	for err == nil {
 		var part *wire.PutManifestRequest

@@ -203,7 +203,7 @@ func (m *Monitor) Disconnected(snap *state.Snapshot, r *state.Run) (names []stri
 		return nil
 	}
 	for _, n := range snap.Regions() {
-		if r.OutputsOn(n.Number) > 0 && !m.connected(n.ID) {
+		if !m.connected(n.ID) && (r.OutputsOn(n.Number) > 0 || snap.Origins().ReusesFrom(r, n.Number)) {
 			names = append(names, n.Remote)
 		}
 	}

@@ -2,6 +2,7 @@ package multiregion
 
 import (
 	"cmp"
+	"slices"
 	"sort"
 	"time"
 
@@ -65,6 +66,38 @@ func (m *Monitor) Outages(snap *state.Snapshot, r *state.Run) (list []Outage) {
 	return list
 }
 
+// ReusedOutage is the part of an outage that a run reuses. Its Outputs are those of their producer.
+type ReusedOutage struct {
+	Outage
+	Partitions *wire.Executions // of the run that reuses them
+}
+
+// ReusedOutages is [Monitor.Outages] for the outputs that a run reuses.
+func (m *Monitor) ReusedOutages(snap *state.Snapshot, r *state.Run) (list []ReusedOutage) {
+	hasOutages := func(id sheaf.RunID) bool { return snap.Run(id) != nil && len(m.reportedOutages(snap.Run(id))) > 0 }
+	if r.Spread == nil || !slices.ContainsFunc(r.Reuse.Producers, hasOutages) {
+		return nil
+	}
+	positions := map[*wire.Executions]int{} // in list, by the outputs of the whole outage
+	for _, n := range snap.Regions() {
+		for p, origin := range snap.Origins().ReusedOn(r, n.Number) {
+			x, ok := m.FindOutage(snap, origin.Run, origin.Partition)
+			if !ok || origin.Run.Lost.Contains(origin.Partition) {
+				continue
+			}
+			i, known := positions[x.Outputs]
+			if !known {
+				i, positions[x.Outputs] = len(list), len(list)
+				x.Outputs = &wire.Executions{Run: string(origin.Run.ID), Generation: origin.Run.Generation}
+				list = append(list, ReusedOutage{x, &wire.Executions{Run: string(r.ID), Generation: r.Generation}})
+			}
+			state.AppendExecution(list[i].Outputs, origin.Partition, origin.Row.Attempt)
+			state.AppendExecution(list[i].Partitions, p, 0)
+		}
+	}
+	return list
+}
+
 // FindOutage returns the outage that includes the committed output of a partition.
 func (m *Monitor) FindOutage(snap *state.Snapshot, r *state.Run, partition int) (Outage, bool) {
 	if r.Partitions == nil || partition >= r.Partitions.Len() {
@@ -84,6 +117,11 @@ func (m *Monitor) FindOutage(snap *state.Snapshot, r *state.Run, partition int) 
 // UnavailableOutputs returns how many committed outputs of a run are lost or on nodes that are down, in any region.
 func (m *Monitor) UnavailableOutputs(snap *state.Snapshot, r *state.Run) int {
 	count := snap.CountUnreachable(r)
+	for _, x := range m.ReusedOutages(snap, r) {
+		for _, n := range x.Partitions.Count {
+			count += int(n)
+		}
+	}
 	for _, x := range m.Outages(snap, r) {
 		for i, first := range x.Outputs.First {
 			for p := range x.Outputs.Count[i] {

@@ -67,6 +67,12 @@ func countPartitions(snap *state.Snapshot, r *state.Run, running sheaf.Ranges) *
 			c.region(r.Spread.PartAt(p).Region).Failed++
 		}
 	}
+	origins := snap.Origins()
+	for p := range r.Partitions.In(sheaf.PartitionReused) {
+		if m, ok := origins.Lookup(r, p); ok {
+			c.nodeRegion(m.Row.Node).Reused++
+		}
+	}
 	c.addUnplaced(sheaf.PartitionPending, func(counts *sheaf.PartitionCounts, n int) { counts.Pending += n })
 	c.addUnplaced(sheaf.PartitionCancelled, func(counts *sheaf.PartitionCounts, n int) { counts.Cancelled += n })
 	for _, x := range running {
@@ -79,7 +85,7 @@ func countPartitions(snap *state.Snapshot, r *state.Run, running sheaf.Ranges) *
 		}
 	}
 	for _, x := range c.byRegion {
-		x.Total = x.Pending + x.Assigned + x.Running + x.Succeeded + x.Failed + x.Cancelled
+		x.Total = x.Pending + x.Assigned + x.Running + x.Succeeded + x.Failed + x.Cancelled + x.Reused
 	}
 	return c
 }

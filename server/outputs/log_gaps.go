@@ -35,7 +35,8 @@ type GapFinder struct {
 	Snapshot *state.Snapshot
 	Node     func(sheaf.NodeID) (wire.NodesClient, error)
 
-	runs map[*state.Run]*gapReports
+	runs   map[*state.Run]*gapReports
+	silent sync.Map // the errors of nodes that have not responded in time, by number; a run may reuse the outputs of a thousand
 }
 
 type execution struct{ partition, attempt uint32 }
@@ -141,6 +142,9 @@ func (f *GapFinder) queryNodes(ctx context.Context, r *state.Run) *gapReports {
 	for number := range nodes {
 		g.Go(func() error {
 			found, leftFiles, err := f.queryNode(ctx, number, r.ID)
+			if status.Code(err) == codes.DeadlineExceeded {
+				f.silent.Store(number, err)
+			}
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			a.leftFiles = a.leftFiles || leftFiles
@@ -161,6 +165,9 @@ func (f *GapFinder) queryNode(ctx context.Context, number uint32, run sheaf.RunI
 	n := f.Snapshot.NodeByNumber(number)
 	if n == nil || n.Status == sheaf.NodeDown {
 		return nil, false, fmt.Errorf("the node that keeps records of run %s is gone", run)
+	}
+	if err, ok := f.silent.Load(number); ok {
+		return nil, false, err.(error)
 	}
 	conn, err := f.Node(n.ID)
 	if err != nil {

@@ -20,20 +20,20 @@ import (
 // traceQueryTimeout is how long a node may take to read its traces and compare their files.
 const traceQueryTimeout = 5 * time.Minute
 
-// CheckTraces has the nodes compare their files with the traces of a run, and of the runs whose outputs it reuses. It returns the first
-// difference or "", and the runs among them in which a task had no trace. It leaves out nodes that do not respond to the finder: their
+// CheckTraces has the nodes compare their files with the traces of some runs of one task. It returns the first difference or "", and
+// the runs among them in which a task had no trace. It leaves out other regions, and nodes that do not respond to the finder: their
 // outputs are not reused.
 //
 // What a transient client has traced is compared by a transient client of the same host. If there is none, the node that keeps the
 // outputs compares it: that is right for a shared file system, whose nodes may start only when there is work.
-func (f *GapFinder) CheckTraces(ctx context.Context, r *state.Run) (difference string, untraced []*state.Run) {
-	if r.Job.Task.Driver != "exec" {
+func (f *GapFinder) CheckTraces(ctx context.Context, all []*state.Run) (difference string, untraced []*state.Run) {
+	if len(all) == 0 || all[0].Job.Task.Driver != "exec" {
 		return "", nil
 	}
-	job, borrowed := traceJob(r.Job), f.transientNodes(r.Job.Namespace)
+	job, borrowed := traceJob(all[0].Job), f.transientNodes(all[0].Job.Namespace)
 	hosts := slices.Sorted(maps.Keys(borrowed))
 	requests := map[uint32]*wire.CheckTracesRequest{}
-	for number, runs := range f.runsByNode(ctx, r) {
+	for number, runs := range f.runsByNode(ctx, all) {
 		requests[number] = &wire.CheckTracesRequest{Runs: runs, JobJson: job, Hosts: hosts}
 	}
 	replies := f.checkNodes(ctx, requests)
@@ -99,18 +99,35 @@ func (f *GapFinder) checkNodes(ctx context.Context, requests map[uint32]*wire.Ch
 	return replies
 }
 
-// runsByNode returns a run and its producers, by the numbers of the nodes that keep their records and respond.
-func (f *GapFinder) runsByNode(ctx context.Context, r *state.Run) map[uint32][]string {
+// CheckRegion has another region check its shares of some runs. A region that cannot do so reports a difference.
+func (f *GapFinder) CheckRegion(ctx context.Context, region string, runs []*state.Run) *wire.CheckTracesReply {
+	req := &wire.CheckTracesRequest{}
+	for _, r := range runs {
+		req.Runs = append(req.Runs, string(r.ID))
+	}
+	err := f.queryNodes(ctx, runs[0]).errs[f.Snapshot.Node(sheaf.RegionNode(region)).Number] // with a shorter timeout than the check's
+	var reply *wire.CheckTracesReply
+	if err == nil {
+		reply, err = f.requestCheck(ctx, sheaf.RegionNode(region), req)
+	}
+	reason := "it cannot check its outputs: " + status.Convert(err).Message()
+	switch status.Code(err) {
+	case codes.OK:
+		return reply
+	case codes.Unimplemented:
+		reason = "its servers cannot check their outputs: upgrade them"
+	}
+	return &wire.CheckTracesReply{Difference: reason}
+}
+
+// runsByNode returns runs by the numbers of this region's nodes that keep their records and respond.
+func (f *GapFinder) runsByNode(ctx context.Context, all []*state.Run) map[uint32][]string {
 	runs := map[uint32][]string{}
-	for _, id := range append([]sheaf.RunID{r.ID}, r.Reuse.Producers...) {
-		run := f.Snapshot.Run(id)
-		if run == nil {
-			continue
-		}
+	for _, run := range all {
 		errs := f.queryNodes(ctx, run).errs
 		for _, c := range run.NodeCounts() {
-			if c.Committed > 0 && errs[c.Node] == nil {
-				runs[c.Node] = append(runs[c.Node], string(id))
+			if c.Committed > 0 && errs[c.Node] == nil && f.Snapshot.NodeByNumber(c.Node).Remote == "" {
+				runs[c.Node] = append(runs[c.Node], string(run.ID))
 			}
 		}
 	}
@@ -124,13 +141,18 @@ func traceJob(job *sheaf.Job) []byte {
 	return data
 }
 
-func (f *GapFinder) checkNode(ctx context.Context, n *state.Node, req *wire.CheckTracesRequest) (reply *wire.CheckTracesReply) {
+func (f *GapFinder) requestCheck(ctx context.Context, node sheaf.NodeID, req *wire.CheckTracesRequest) (*wire.CheckTracesReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, traceQueryTimeout)
 	defer cancel()
-	conn, err := f.Node(n.ID)
-	if err == nil {
-		reply, err = conn.CheckTraces(ctx, req)
+	conn, err := f.Node(node)
+	if err != nil {
+		return nil, err
 	}
+	return conn.CheckTraces(ctx, req)
+}
+
+func (f *GapFinder) checkNode(ctx context.Context, n *state.Node, req *wire.CheckTracesRequest) *wire.CheckTracesReply {
+	reply, err := f.requestCheck(ctx, n.ID, req)
 	switch {
 	case status.Code(err) == codes.Unimplemented && len(req.Traces) == 0:
 		return &wire.CheckTracesReply{Untraced: req.Runs}

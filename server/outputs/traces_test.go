@@ -68,7 +68,11 @@ func TestCheckTraces(t *testing.T) {
 		f := &GapFinder{Snapshot: snap, Node: func(id sheaf.NodeID) (wire.NodesClient, error) {
 			return map[sheaf.NodeID]*traceNode{"a": a, "b": c.b}[id], nil
 		}}
-		difference, runs := f.CheckTraces(t.Context(), snap.Run(c.run))
+		all := []*state.Run{snap.Run(c.run)}
+		for _, id := range all[0].Reuse.Producers {
+			all = append(all, snap.Run(id))
+		}
+		difference, runs := f.CheckTraces(t.Context(), all)
 		untraced := ""
 		for _, r := range runs {
 			untraced += string(r.ID)

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxAdopted is how many partitions one command adopts. The state machine checks each of them, and the log's only writer waits for it.
@@ -23,11 +24,33 @@ type Adopter struct {
 	control.Loop
 	chunks Chunks
 	nodes  func(context.Context, *state.Snapshot) Nodes
+	probe  Prober
 }
 
+// Prober is [Nodes.Probe] for any job.
+type Prober func(ctx context.Context, job *sheaf.Job, region string) (image string, programsMs int64, err error)
+
 // NewAdopter returns the adopter of a term.
-func NewAdopter(env control.Env, chunks Chunks, nodes func(context.Context, *state.Snapshot) Nodes) *Adopter {
-	return &Adopter{control.NewLoop(env), chunks, nodes}
+func NewAdopter(env control.Env, chunks Chunks, nodes func(context.Context, *state.Snapshot) Nodes, probe Prober) *Adopter {
+	return &Adopter{control.NewLoop(env), chunks, nodes, probe}
+}
+
+// probeOnce returns the [Nodes.Probe] of a job, which asks each region once.
+func (a *Adopter) probeOnce(ctx context.Context, job *sheaf.Job) func(string) (string, int64, error) {
+	type result struct {
+		image      string
+		programsMs int64
+		err        error
+	}
+	results := map[string]result{}
+	return func(region string) (string, int64, error) {
+		x, known := results[region]
+		if !known {
+			x.image, x.programsMs, x.err = a.probe(ctx, job, region)
+			results[region] = x
+		}
+		return x.image, x.programsMs, x.err
+	}
 }
 
 // Run compares runs until ctx is done.
@@ -49,7 +72,9 @@ func (a *Adopter) adopt(ctx context.Context, r *state.Run) error {
 	batch := &adoptionBatch{Env: a.Env, run: r}
 	var logErr error
 	snap := a.Snapshot()
-	err := Compare(ctx, a.chunks, snap, a.nodes(ctx, snap), r, func(matches []Match) error {
+	nodes := a.nodes(ctx, snap)
+	nodes.Probe = a.probeOnce(ctx, r.Job)
+	err := Compare(ctx, a.chunks, snap, nodes, r, func(matches []Match) error {
 		for _, m := range matches {
 			if logErr = batch.add(ctx, m); logErr != nil {
 				return logErr

@@ -7,6 +7,7 @@ import (
 	"context"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 )
 
@@ -36,9 +37,14 @@ type Chunks interface {
 type Nodes struct {
 	// StdoutComplete reports whether the stdout of a partition was kept completely. If bytes are missing, the partition runs again.
 	StdoutComplete func(state.Origin) bool
-	// CheckTraces compares the files that a run and its producers have used on the nodes. It returns the first difference or "", and the
+	// CheckTraces compares the files that some runs have used on the nodes of this region. It returns the first difference or "", and the
 	// runs among them in which a task had no trace.
-	CheckTraces func(*state.Run) (difference string, untraced []*state.Run)
+	CheckTraces func([]*state.Run) (difference string, untraced []*state.Run)
+	// CheckRegion has another region do that for its shares of some runs, and compare their secrets.
+	CheckRegion func(region string, runs []*state.Run) *wire.CheckTracesReply
+	// Probe returns the digest that a region would run now, and when the task's programs were modified there. It is nil for plans and
+	// explanations, which fetch no images.
+	Probe func(region string) (image string, programsMs int64, err error)
 }
 
 // Earlier returns the runs of a job whose manifests can be compared, newest first. It returns only runs created before the given run, or
@@ -48,6 +54,9 @@ func Earlier(snap *state.Snapshot, namespace, name string, before *state.Run) []
 	for r := range snap.RunsOfJob(namespace, name) {
 		if before != nil && r.Created >= before.Created {
 			break
+		}
+		if r.Share != nil { // its home reuses its outputs
+			continue
 		}
 		if r.Rerun {
 			all = nil

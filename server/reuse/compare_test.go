@@ -255,5 +255,5 @@ func BenchmarkCompareMillion(b *testing.B) {
 
 var alwaysComplete = Nodes{
 	StdoutComplete: func(state.Origin) bool { return true },
-	CheckTraces:    func(*state.Run) (string, []*state.Run) { return "", nil },
+	CheckTraces:    func([]*state.Run) (string, []*state.Run) { return "", nil },
 }

@@ -130,8 +130,8 @@ func (o outputs) unavailableReason(r *state.Run, p int) string {
 		if ok && o.oldSecret(m) {
 			return fmt.Sprintf("secret %q was set after run %s began", o.secret.Name, m.Run.ID)
 		}
-		if ok && o.Reachable(m) && o.changedFile(r) != "" {
-			return fmt.Sprintf("since run %s, %s", r.ID, o.changedFile(r))
+		if ok && o.Reachable(m) && o.change(r, m) != "" {
+			return fmt.Sprintf("since run %s, %s", r.ID, o.change(r, m))
 		}
 		if ok && o.Reachable(m) {
 			return fmt.Sprintf("its stdout in run %s is incomplete", r.ID)

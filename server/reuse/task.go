@@ -37,57 +37,6 @@ func facts(job *sheaf.Job, image string, partitions int) []sheaf.TaskFact {
 	return all
 }
 
-// outputs finds the outputs that a job can reuse.
-type outputs struct {
-	*state.Origins
-	nodes  Nodes
-	secret *state.Secret // of the task's secrets, the one that was set last; nil without any
-
-	// Earlier versions reused outputs that these rules forbid, so they also apply to the producer of a reused output.
-	indexed bool                  // as in manifests
-	trusted func(*state.Run) bool // as in manifests; nil while stamps are compared
-
-	programsMs  int64                 // as in manifests
-	differences map[*state.Run]string // the results of changedFile
-}
-
-func newOutputs(snap *state.Snapshot, nodes Nodes, m manifests) outputs {
-	o := outputs{Origins: snap.Origins(), nodes: nodes, indexed: m.indexed, programsMs: m.programsMs, differences: map[*state.Run]string{}}
-	for _, used := range m.job.Task.Secrets {
-		if s := snap.Secret(m.job.Namespace, used.Name); s != nil && (o.secret == nil || s.Version > o.secret.Version) {
-			o.secret = s
-		}
-	}
-	return o
-}
-
-func (o outputs) available(r *state.Run, i int) bool {
-	m, ok := o.Lookup(r, i)
-	if !ok || o.oldSecret(m) || o.indexed && m.Partition != i || o.trusted != nil && m.Run != r && !o.trusted(m.Run) {
-		return false
-	}
-	return o.Reachable(m) && o.nodes.StdoutComplete(m) && o.changedFile(r) == ""
-}
-
-// changedFile describes a file of the nodes that has changed since a run or one of its producers used it, or returns "".
-func (o outputs) changedFile(r *state.Run) string {
-	difference, known := o.differences[r]
-	if known {
-		return difference
-	}
-	difference, untraced := o.nodes.CheckTraces(r)
-	if slices.ContainsFunc(untraced, func(x *state.Run) bool { return o.programsMs > x.SubmittedMs }) {
-		difference = "a file that the command names has changed"
-	}
-	o.differences[r] = difference
-	return difference
-}
-
-// oldSecret reports whether an output may have been produced with an earlier value of a secret.
-func (o outputs) oldSecret(m state.Origin) bool {
-	return o.secret != nil && o.secret.Version > m.Run.Created
-}
-
 // manifests reads the IDs of partitions, for comparison with those of one job.
 type manifests struct {
 	Chunks
@@ -164,6 +113,16 @@ func (m *manifests) loadStart(r *state.Run) (first shard.ID, err error) {
 	_, ids, err := m.decode(chunk)
 	if len(ids) > 0 {
 		first = ids[0]
+	}
+	if r.Spread == nil || err != nil {
+		return first, err
+	}
+	for _, p := range r.Spread.Parts { // another region may have listed the first
+		if !p.Bound || p.Region == r.Spread.Home {
+			chunk, err = m.Chunk(r, r.ChunkIndex(int(p.First)))
+			m.programsMs = shard.ProgramsModifiedMs(chunk)
+			break
+		}
 	}
 	return first, err
 }

@@ -28,7 +28,7 @@ func TestNodeFiles(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w, reads, checks := newFixture(), []string{"a", "b", "c"}, 0
 			nodes := alwaysComplete
-			nodes.CheckTraces = func(*state.Run) (string, []*state.Run) {
+			nodes.CheckTraces = func([]*state.Run) (string, []*state.Run) {
 				checks++
 				return c.difference, c.untraced
 			}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/dispatch"
@@ -72,6 +74,9 @@ type HubConfig struct {
 	Logger  *slog.Logger
 	// NowMs returns the cluster time.
 	NowMs func() int64
+	// Federation is the name of this region in its federation, or "". ConnectRegion connects to the leader of another one.
+	Federation    string
+	ConnectRegion func(region string) (*grpc.ClientConn, error)
 	// Restored is set if an operator restored a snapshot just before this term. Nodes may lack outputs that it names.
 	Restored bool
 }

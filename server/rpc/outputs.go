@@ -36,6 +36,9 @@ func (s *Service) readOutputs(req *wire.ReadOutputsRequest, st grpc.ServerStream
 	snap := s.store.Snapshot()
 	o := &outputStream{hub: h, store: s.store, snap: snap, req: req, send: st.Send}
 	o.run, o.reader = snap.Run(sheaf.RunID(req.Run)), snap.Node(sheaf.NodeID(req.Node))
+	if share := o.readingShare(); share != nil {
+		return o.sendKeeper(st.Context(), share)
+	}
 	if _, _, ok := sheaf.CutUpload(req.Run); ok {
 		return o.sendUpload(st.Context())
 	}

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/delivery"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -64,11 +66,38 @@ func (s *session) unsupported(r *state.Run) string {
 	if s.region == "" || r == nil {
 		return ""
 	}
+	share := r.Job.ShareOf(s.region, 1)
+	if feature := level.SharesFeature(share); feature != "" && s.logLevel < level.Shares {
+		return fmt.Sprintf("its servers do not support %s: upgrade them", feature)
+	}
 	// Regions report their level from level.Recovery on.
-	if needs, feature := level.ForJob(r.Job.ShareOf(s.region, 1)); needs > max(int(s.level), level.Starts) {
+	if needs, feature := level.ForJob(share); needs > max(int(s.level), level.Starts) {
 		return fmt.Sprintf("its servers do not support %s: upgrade them", feature)
 	}
 	return ""
+}
+
+// describeShare turns the spec of a run into that of the region's share.
+func (s *session) describeShare(spec *wire.RunSpec, snap *state.Snapshot, r *state.Run) {
+	job := r.SharedJob(s.region, s.logLevel >= level.Shares)
+	spec.JobJson, spec.Created, spec.Epoch, spec.Paused = state.JobJSONAt(s.level, state.EncodeJob(job)), r.Created, snap.Epoch(), r.Paused()
+	spec.ManifestDigest = nil
+	if root := r.SharedRoot(s.region); spec.SplitAttempt > 0 && job.Splits() {
+		spec.ManifestDigest = root[:]
+	} else {
+		spec.SplitAttempt = 0
+	}
+}
+
+// warnIndirect warns a run with direct uploads when a region gets its first partitions. It runs in the sender.
+func (s *session) warnIndirect(ctx context.Context, r *state.Run) error {
+	if s.region == "" || r == nil || s.knownRuns[r.ID] || delivery.Bucket(r.Job) == nil || s.hub.Snapshot().Level() < level.Teams {
+		return nil
+	}
+	_, err := s.hub.propose(ctx, fsm.NewCommand(&fsm.SetImageDigest{Run: string(r.ID),
+		Warning: "direct does not apply to other regions: their outputs reach the bucket through the home; " +
+			"to avoid that, submit a job to each region"}))
+	return control.IgnoreStale(err)
 }
 
 // authorizeRegion rejects a caller that acts for another region, and a client that acts for any.

@@ -85,6 +85,12 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 	if err := authorizeRegistration(ctx, h.Snapshot(), &n); err != nil {
 		return nil, err
 	}
+	if h.Federation != "" {
+		n.Attributes = sheaf.InFederation(n.Attributes, h.Federation)
+		if req.NodeJson, err = json.Marshal(n); err != nil {
+			return nil, fmt.Errorf("describe node %s: %w", n.ID, err)
+		}
+	}
 	command, err := registration(ctx, h.Snapshot(), &n, req)
 	if err != nil {
 		return nil, err

@@ -33,14 +33,15 @@ const (
 
 // session is one node's stream.
 type session struct {
-	hub    *Hub
-	node   sheaf.NodeID
-	region string // the region that the node represents; empty for a client
-	level  uint32 // the highest that a region supports
-	number uint64
-	boot   string
-	cancel context.CancelCauseFunc
-	done   chan struct{} // closed by Hub.removeSession
+	hub      *Hub
+	node     sheaf.NodeID
+	region   string // the region that the node represents; empty for a client
+	level    uint32 // the highest that a region supports
+	logLevel uint32 // of a region; 0 if it supports less than level.Shares
+	number   uint64
+	boot     string
+	cancel   context.CancelCauseFunc
+	done     chan struct{} // closed by Hub.removeSession
 
 	transient   *sheaf.NodeTransient                // nil for a lasting client
 	lateDigests map[preparedKey]*wire.PrepareResult // guarded by handling: see mayReportPrepared
@@ -113,8 +114,9 @@ func (h *Hub) serve(st stream, region string) error {
 	defer h.serving.Done()
 
 	s := &session{
-		hub: h, region: region, level: hello.Level, node: sheaf.NodeID(hello.Node), number: hello.Session,
-		boot: hello.BootId, cancel: cancel, done: make(chan struct{}), workDue: true,
+		hub: h, region: region, level: hello.Level, logLevel: hello.LogLevel, node: sheaf.NodeID(hello.Node),
+		number: hello.Session,
+		boot:   hello.BootId, cancel: cancel, done: make(chan struct{}), workDue: true,
 		wakeup: make(chan struct{}, 1), drained: make(chan struct{}, 1), specs: map[sheaf.RunID]specVersion{},
 		knownRuns: map[sheaf.RunID]bool{},
 		endedRuns: map[sheaf.RunID]bool{}, changedSpecs: map[sheaf.RunID]bool{}, resendSpecs: map[sheaf.RunID]bool{},
@@ -469,6 +471,9 @@ func (s *session) sendWork(ctx context.Context, st stream) error {
 				}
 				continue
 			}
+			if err := s.warnIndirect(ctx, snap.Run(sheaf.RunID(e.Run))); err != nil {
+				return err
+			}
 			if err := s.sendSpec(st, snap, sheaf.RunID(e.Run)); err != nil {
 				return err
 			}
@@ -496,15 +501,14 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 		Priority: uint32(r.Priority()), Rerun: r.Rerun, HasMemoryQuota: hasMemoryQuota,
 		ReduceDigest: r.Reduce.Image, Share: r.Share != nil, FirstPartition: r.FirstListed(), Level: snap.Level(),
 	}
-	if s.region != "" {
-		spec.JobJson, spec.Created, spec.Epoch = state.JobJSONAt(s.level, r.ShareJSON(s.region)), r.Created, snap.Epoch()
-		spec.Paused = r.Paused()
-	}
 	if r.Manifest.Sealed {
 		spec.SplitAttempt, spec.ManifestDigest = r.Manifest.Attempt, r.Manifest.Root[:]
 		s.specs[run] = version
 	} else if !r.Job.Splits() {
 		s.specs[run] = version
 	} // the split uses this spec; the partitions get another one that names the manifest
+	if s.region != "" {
+		s.describeShare(spec, snap, r)
+	}
 	return st.Send(&wire.FromServer{Body: &wire.FromServer_Run{Run: spec}})
 }

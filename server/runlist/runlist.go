@@ -23,13 +23,14 @@ const (
 	idleTTL = time.Minute
 )
 
-// Query selects runs. Runs of other regions are listed by their home.
+// Query selects runs.
 type Query struct {
 	Namespace string // or state.AllNamespaces
 	Name      string // of the job; "" for any
 	Prefix    string // of the ID
 	Search    string // part of the ID or the job's name, in any case
 	Filter    string // identifies the Match function
+	Shares    bool   // also those of other regions; otherwise their home lists them
 }
 
 // Match reports whether a run passes the filter. For a run without assigned partitions, the result may depend only on the run's row.
@@ -163,7 +164,8 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 
 // Selects reports whether a run belongs to the list if it passes the filter.
 func (q Query) Selects(r *state.Run) bool {
-	return r.Share == nil && !r.IsPack() && (q.Name == "" || r.Job.Name == q.Name) && strings.HasPrefix(string(r.ID), q.Prefix) &&
+	isListed := r.Share == nil || q.Shares && r.Share.Lists == ""
+	return isListed && !r.IsPack() && (q.Name == "" || r.Job.Name == q.Name) && strings.HasPrefix(string(r.ID), q.Prefix) &&
 		(q.Namespace == state.AllNamespaces || r.Job.Namespace == q.Namespace) &&
 		(q.Search == "" || containsFold(string(r.ID), q.Search) || containsFold(r.Job.Name, q.Search) ||
 			containsFold(r.Job.Params().String(), q.Search))

@@ -174,9 +174,12 @@ func Schedule(r Request) Plan {
 	if r.Local != nil && len(candidates) > 1 && !isPerNode {
 		plan.Unplaced = fillLocal(&r, candidates)
 	} else {
-		if isPerNode {
+		switch {
+		case isPerNode:
 			fillEvenly(candidates, r.Ready.Len())
-		} else {
+		case slices.ContainsFunc(candidates, func(c candidate) bool { return c.Region }):
+			fillHomeFirst(candidates, r.Ready.Len())
+		default:
 			fill(candidates, r.Ready.Len())
 		}
 		plan.Unplaced = assignRanges(candidates, r.Ready, r.Retries, r.Job.Retry.OtherNode).Len()

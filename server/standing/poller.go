@@ -62,14 +62,15 @@ type jobKey struct{ namespace, name string }
 // polledJob is a standing job with a trigger.
 type polledJob struct {
 	*trigger.Job
-	key      jobKey
-	request  *chain.Request           // of its latest plan; nil if that watches nothing
-	updated  time.Time                // when a changed version was submitted to this leader
-	node     sheaf.NodeID             // listed the inputs last; on another node, files may have other times
-	cursor   chain.Cursor             // of its latest plan
-	problems map[string]*sliceProblem // by the key of the slice
-	polling  bool
-	repoll   bool // something happened during the poll
+	key         jobKey
+	request     *chain.Request           // of its latest plan; nil if that watches nothing
+	updated     time.Time                // when a changed version was submitted to this leader
+	node        sheaf.NodeID             // listed the inputs last; on another node, files may have other times
+	cursor      chain.Cursor             // of its latest plan
+	problems    map[string]*sliceProblem // by the key of the slice
+	corrections corrections
+	polling     bool
+	repoll      bool // something happened during the poll
 }
 
 // NewPoller returns a poller that knows the standing jobs in the state.

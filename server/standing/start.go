@@ -51,7 +51,7 @@ func (p *Poller) Prepare(x *state.Standing, start Start) (*sheaf.Job, *fsm.Slice
 	if err != nil {
 		return nil, nil, err
 	}
-	job, err = jobForStart(env, x, job, s, start.Time)
+	job, err = p.jobForStart(env, x, job, s, start.Time)
 	return job, sliceRecord(x, s), err
 }
 
@@ -61,7 +61,7 @@ func ownValues(job *sheaf.Job, start Start) sheaf.Params {
 	own, filled := sheaf.Params{}, job
 	inherits := slices.ContainsFunc(job.Parameters, func(p sheaf.JobParameter) bool { return p.From != "" })
 	if !inherits && !start.ByRequest {
-		filled, _ = periodic.Fill(job, start.Time) // the start reports the error
+		filled, _ = periodic.Fill(job, start.Time, "") // no parameter has the region; the start reports the error
 	}
 	for _, p := range cmp.Or(filled, job).Parameters {
 		if p.From == "" && p.Value != nil && (p.Default == nil || *p.Default != *p.Value) {
@@ -80,7 +80,7 @@ func sliceRecord(x *state.Standing, s chain.Start) *fsm.SliceRecord {
 }
 
 // jobForStart returns the job of a run.
-func jobForStart(env chain.Env, x *state.Standing, spec *sheaf.Job, s chain.Start, now time.Time) (*sheaf.Job, error) {
+func (p *Poller) jobForStart(env chain.Env, x *state.Standing, spec *sheaf.Job, s chain.Start, now time.Time) (*sheaf.Job, error) {
 	job, err := spec.SetParameters(s.Params)
 	if err == nil {
 		job, err = pin(env.Snapshot, job, s.Reads)
@@ -89,7 +89,7 @@ func jobForStart(env chain.Env, x *state.Standing, spec *sheaf.Job, s chain.Star
 		now = time.UnixMilli(s.ScheduledMs)
 	}
 	if err == nil {
-		job, err = periodic.JobForRun(env.Snapshot.WithPoolImage(job), now)
+		job, err = periodic.JobForRun(env.Snapshot.WithPoolImage(job), now, p.regionName())
 	}
 	if err == nil && job.Publish != nil && job.Publish.Latest && env.IsSuperseded(x, s.Values, job.Publish.To) {
 		job.Publish = new(*job.Publish)
@@ -97,6 +97,9 @@ func jobForStart(env chain.Env, x *state.Standing, spec *sheaf.Job, s chain.Star
 	}
 	return job, err
 }
+
+// regionName returns the value of ${job.region}.
+func (p *Poller) regionName() string { return cmp.Or(p.home, p.Snapshot().Cluster().Region) }
 
 // StaysBlocked reports whether a job that is blocked by other jobs remains so after a start on the results that it can read.
 func (p *Poller) StaysBlocked(x *state.Standing) bool {

@@ -42,14 +42,30 @@ func (r surveyResult) encode() (digests []*fsm.InputDigest) {
 
 // survey returns the digests of the inputs that trigger a standing job, each from the region that reads it. job is the job of its next
 // run.
-func (p *Poller) survey(ctx context.Context, settings *sheaf.Trigger, job *sheaf.Job, j *polledJob) (result surveyResult, err error) {
+func (p *Poller) survey(ctx context.Context, settings *sheaf.Trigger, job *sheaf.Job, j *polledJob) (surveyResult, error) {
 	pinned, reads, err := p.Snapshot().Pinned(*job)
-	if err != nil {
+	if err != nil || settings == nil { // removed since the start began
 		return surveyResult{}, err
 	}
-	if settings == nil { // removed since the start began
-		return result, nil
+	unwatched := &sheaf.Trigger{}
+	for _, in := range job.Inputs {
+		if in.Latest && !slices.Contains(settings.OnChange, in.Name) {
+			unwatched.OnChange = append(unwatched.OnChange, in.Name)
+		}
 	}
+	if len(unwatched.OnChange) > 0 { // they start nothing, but a run must wait until they exist
+		if _, err := p.surveyPinned(ctx, unwatched, &pinned, reads, j); err != nil {
+			return surveyResult{}, err
+		}
+	}
+	return p.surveyPinned(ctx, settings, &pinned, reads, j)
+}
+
+// surveyPinned is survey for a job whose surveyed results are pinned to the runs in reads.
+func (p *Poller) surveyPinned(
+	ctx context.Context, settings *sheaf.Trigger, job *sheaf.Job, reads []sheaf.RunID, j *polledJob,
+) (result surveyResult, err error) {
+	pinned := *job
 	if settings.When != "" {
 		pinned.Trigger = settings // so that nodes check the marker
 	}
@@ -115,7 +131,7 @@ func groupByRegion(job *sheaf.Job, inputs []string, home string) (groups []input
 		if i < 0 {
 			share := job.ShareOf(in.Region, max(job.Count, 1))
 			share.Inputs, share.Trigger = job.InputsIn(readable...), job.Trigger
-			if s := job.Split; s != nil && s.BasePath == "" && s.Combine == nil && len(job.Inputs) > 1 {
+			if s := job.Split; s != nil && s.BasePath == "" && s.Combine == nil && len(job.WithoutBroadcasts().Inputs) > 1 {
 				split := *s
 				split.BasePath, share.Split = "/", &split // the default for several inputs, although the region may read only one
 			}

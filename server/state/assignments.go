@@ -198,6 +198,16 @@ func (r *Run) PrepareFailures(node uint32) int {
 	return 0
 }
 
+// NeedsMerge reports whether there are outputs to merge, or an empty result to publish. Whoever waits for the named outputs of a job
+// must be able to tell an empty day from a late one.
+func (r *RunTxn) NeedsMerge() bool {
+	if r.HasOutputs() || !r.Job.Publish.IsSelective() {
+		return r.HasOutputs()
+	}
+	c := r.Counts()
+	return !r.Result.Published && r.Stop == StopNone && c.Failed+c.Cancelled <= r.Job.Failure.Tolerate.Of(c.Total)
+}
+
 // HasOutputs reports whether there are committed outputs to merge.
 func (r *RunTxn) HasOutputs() bool {
 	return len(r.Job.Outputs) > 0 && r.Table().Counts()[sheaf.PartitionSucceeded]+r.Table().Counts()[sheaf.PartitionReused] > 0

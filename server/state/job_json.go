@@ -22,7 +22,5 @@ func JobJSONAt(logLevel uint32, jobJSON []byte) []byte {
 	default:
 		return jobJSON
 	}
-	stored, err := json.Marshal(job)
-	must(err) // the job was decoded from JSON
-	return stored
+	return EncodeJob(job)
 }

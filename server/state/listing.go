@@ -1,7 +1,6 @@
 package state
 
 import (
-	"encoding/json"
 	"maps"
 
 	"github.com/sheaf-run/agent/data/shard"
@@ -51,18 +50,22 @@ func (r *Run) FirstListed() uint32 {
 	return 0
 }
 
+// ResolvedJob returns the job with the results that its split has found for the inputs with latest.
+func (r *Run) ResolvedJob() *sheaf.Job { return r.Job.WithResults(r.Manifest.Results) }
+
 // LocalJob returns the job for the nodes of this region, without inputs that only other regions can read. For a split it has the inputs to
 // be listed.
 func (r *Run) LocalJob() *sheaf.Job {
+	job := r.ResolvedJob()
 	switch {
-	case r.Spread == nil || r.Job.Split == nil:
-		return r.Job
+	case r.Spread == nil || job.Split == nil:
+		return job
 	case r.Partitions == nil:
 		region, _ := r.Listing()
-		return shard.ListingJob(r.Job, region)
+		return shard.ListingJob(job, region)
 	}
-	clone := *r.Job
-	clone.Inputs, clone.Task.Env = r.Job.InputsIn("", r.Spread.Home), r.envIn(r.Spread.Home)
+	clone := *job
+	clone.Inputs, clone.Task.Env = job.InputsIn("", r.Spread.Home), r.envIn(r.Spread.Home)
 	return &clone
 }
 
@@ -77,13 +80,4 @@ func (r *Run) envIn(region string) map[string]string {
 	}
 	maps.Copy(env, r.Job.Task.Env)
 	return env
-}
-
-// ListingJSON returns the job for another region that lists its inputs.
-func (r *Run) ListingJSON(region string) []byte {
-	clone, lists := r.Job.ShareOf(region, 0).Stated(), shard.ListingJob(r.Job, region)
-	clone.Split, clone.Inputs, clone.Retry = lists.Split, lists.Inputs, lists.Retry
-	b, err := json.Marshal(clone)
-	must(err) // the job was decoded from JSON
-	return b
 }

@@ -22,7 +22,7 @@ func TestRegionsUseSameBasePath(t *testing.T) {
 	} {
 		r := &Run{Job: &sheaf.Job{Split: &sheaf.Split{Glob: "/*", BasePath: c.base}, Inputs: c.inputs, Multiregion: &sheaf.Multiregion{}}}
 		var elsewhere sheaf.Job
-		if err := json.Unmarshal(r.ListingJSON("us"), &elsewhere); err != nil {
+		if err := json.Unmarshal(EncodeJob(r.ListingJob("us")), &elsewhere); err != nil {
 			t.Fatal(err)
 		}
 		for where, job := range map[string]*sheaf.Job{"home": shard.ListingJob(r.Job, "us"), "us": &elsewhere} {

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,9 +49,7 @@ func (r *Run) SpecJSON() []byte {
 	if len(r.Reads) == 0 && r.Memory == 0 && job == r.Job {
 		return r.JobJSON
 	}
-	b, err := json.Marshal(job)
-	must(err) // the job was decoded from JSON
-	return b
+	return EncodeJob(job)
 }
 
 // Pin pins the results that the run's job reads to runs. Runs that the job comes after may still be active; all others must be complete.
@@ -152,7 +149,7 @@ func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run, logLeve
 		if r.CompleteAt(logLevel) {
 			return r, nil
 		}
-		if latest == nil {
+		if latest == nil || latest.Share != nil && r.Share == nil && logLevel >= level.Shares {
 			latest = r
 		}
 	}

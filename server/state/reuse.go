@@ -178,6 +178,32 @@ func (o *Origins) Reachable(m Origin) bool {
 // Origin is [Origins.Lookup] for a single partition.
 func (s *Snapshot) Origin(r *Run, i int) (Origin, bool) { return s.Origins().Lookup(r, i) }
 
+// ReusedOn yields the partitions whose output was reused, and is on a node.
+func (o *Origins) ReusedOn(r *Run, node uint32) iter.Seq2[int, Origin] {
+	return func(yield func(int, Origin) bool) {
+		isThere := make([]bool, len(r.Reuse.Producers))
+		for i, id := range r.Reuse.Producers {
+			producer := o.run(id)
+			isThere[i] = producer != nil && producer.Partitions != nil && producer.Partitions.OnNode(node).Committed > 0
+		}
+		for _, t := range r.Reuse.Ranges {
+			for i := int(t.First); isThere[t.Producer] && i < int(t.First+t.Count); i++ {
+				if m, ok := o.Lookup(r, i); ok && m.Run != r && m.Row.Node == node && !yield(i, m) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// ReusesFrom reports whether a run reuses an output that is on a node.
+func (o *Origins) ReusesFrom(r *Run, node uint32) bool {
+	for range o.ReusedOn(r, node) {
+		return true
+	}
+	return false
+}
+
 // UnreachableReused yields the partitions whose output was reused and is gone, or is on a node that is down.
 func (s *Snapshot) UnreachableReused(r *Run) iter.Seq2[int, Origin] {
 	return s.Origins().unreachableReused(r)

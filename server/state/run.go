@@ -192,6 +192,10 @@ type Manifest struct {
 	Bytes      uint64       `json:"bytes,omitempty"` // total size of all atoms
 	Warnings   []string     `json:"warnings,omitempty"`
 	Largest    []uint32     `json:"largest,omitempty"` // partitions far above the mean size, ascending; at most sheaf.MaxLargest
+
+	// These never change once they are set. Their keys are the names of inputs.
+	Results    map[string]string `json:"results,omitempty"`    // see [sheaf.Input.Result]
+	Broadcasts map[string]string `json:"broadcasts,omitempty"` // their identities, if several regions may list them
 }
 
 // Chunk is one piece of a manifest.

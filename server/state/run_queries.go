@@ -241,12 +241,17 @@ func (r *Run) Warnings() []string {
 
 // Stub returns the run as lists show it.
 func (r *Run) Stub() sheaf.RunStub {
-	return sheaf.RunStub{
+	stub := sheaf.RunStub{
 		ID: r.ID, Name: r.Job.Name, Namespace: r.Job.Namespace, Priority: r.Priority(), Held: r.Paused(),
 		Status: r.Status, Generation: int(r.Generation), Partitions: r.Counts(), Error: r.Error,
 		Submitted: msTime(r.SubmittedMs), Started: optionalTime(r.StartedMs), Ended: optionalTime(r.EndedMs),
 		Submitter: r.Submitter, Totals: r.wholeTotals(), Params: r.Job.Params(),
 	}
+	if r.Share != nil { // the partitions of other regions are cancelled here
+		stub.Home = r.Share.Home
+		stub.Partitions.Total, stub.Partitions.Cancelled = stub.Partitions.Total-stub.Partitions.Cancelled, 0
+	}
+	return stub
 }
 
 // Reduce returns a run's reduce as the API shows it, or nil if the job has none or it has not begun.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -26,7 +27,7 @@ type Share struct {
 
 // WaitsForFiles reports whether the run is a share that has not received the list of files from its home yet.
 func (r *Run) WaitsForFiles() bool {
-	return r.Share != nil && r.Job.Split != nil && r.Partitions != nil && !r.Manifest.Sealed
+	return r.Share != nil && r.Job.Splits() && r.Partitions != nil && !r.Manifest.Sealed
 }
 
 // Home is the state of another region on which this one relies. If the region continues from a restored snapshot, it
@@ -75,4 +76,25 @@ func (t *Txn) DeleteHome(region string) {
 	if i, ok := t.findHome(region); ok {
 		t.meta.Homes = slices.Delete(slices.Clone(t.meta.Homes), i, i+1)
 	}
+}
+
+// HomeRun returns the ID that a share's run has at its home.
+func (r *Run) HomeRun() sheaf.RunID { return cmp.Or(r.Share.Lists, r.ID) }
+
+// ReadsFromHome reports whether the job of a share names an upload, by its URL, or the run of a result.
+func (r *Run) ReadsFromHome(source string) bool {
+	return r.Share != nil && (slices.Contains(r.Job.Uploads(), source) || slices.ContainsFunc(r.Job.Inputs, func(in sheaf.Input) bool {
+		run, _, ok := sheaf.CutResult(in.Source)
+		return ok && run == source
+	}))
+}
+
+// ShareReading returns a share that reads a source from its home, and of which a node has an execution, or nil.
+func (s *Snapshot) ShareReading(node uint32, source string) *Run {
+	for r := range s.LiveRuns() {
+		if r.Share != nil && s.AssignedOn(r, node) > 0 && r.ReadsFromHome(source) {
+			return r
+		}
+	}
+	return nil
 }

@@ -84,7 +84,7 @@ func (s *Snapshot) SilenceMatters(r *Run, region string) bool {
 	case s.Level() < level.Recovery:
 		return n != nil && !r.WaitsIndefinitely() && !r.Stopping() && r.Excludes(n) == ""
 	case r.Stopping():
-		return n != nil && !r.WaitsIndefinitely() && r.OutputsOn(n.Number) > 0
+		return n != nil && !r.WaitsIndefinitely() && (r.OutputsOn(n.Number) > 0 || s.Origins().ReusesFrom(r, n.Number))
 	case r.WasRemoved(s, region):
 		return r.Awaits(region) || r.Awaits("") && r.NoRegionLeft(s)
 	case r.WaitsIndefinitely():

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -55,12 +56,19 @@ func (v *view) RunsOfJob(namespace, name string) iter.Seq[*Run] {
 	return scan[*Run](v, tableRuns, byJob, jobKey(namespace, name))
 }
 
-// LatestRun returns the newest run of a job, or nil.
+// LatestRun returns the newest run of a job that belongs to this region, or nil. The state machine must use [view.LatestRunAt].
 func (v *view) LatestRun(namespace, name string) *Run {
-	row, err := v.txn().Last(tableRuns, byJob+"_prefix", jobKey(namespace, name))
-	must(err)
-	r, _ := row.(*Run)
-	return r
+	return v.LatestRunAt(level.Newest, namespace, name)
+}
+
+// LatestRunAt is like [view.LatestRun] at a level of the log. Earlier servers count the shares of other regions too.
+func (v *view) LatestRunAt(logLevel uint32, namespace, name string) *Run {
+	for r := range v.NewestRuns(namespace, name) {
+		if r.Share == nil || logLevel < level.Shares {
+			return r
+		}
+	}
+	return nil
 }
 
 // LiveRuns returns the unfinished runs, oldest first.

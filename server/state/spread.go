@@ -1,7 +1,6 @@
 package state
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sort"
@@ -22,6 +21,9 @@ type Spread struct {
 	// Failures has the failed attempts at partitions by region, from [level.Relative] on. The run's errors forget an attempt once its
 	// partition has succeeded or failed elsewhere.
 	Failures map[string]RegionFailures `json:"failures,omitempty"`
+
+	// IsPrivate is set from [level.Shares] on: a region does not get the names of the files that only another one reads.
+	IsPrivate bool `json:"private,omitempty"`
 
 	// While inputs are being listed, Listed is the number of complete groups, Chunks the number of their chunks in the
 	// manifest, and Writer the split attempt that wrote the latest chunk. Lister is the number of the node of this region
@@ -95,13 +97,4 @@ func (v *view) Regions() []*Node {
 		}
 	}
 	return all
-}
-
-// ShareJSON returns the job for a region that runs partitions of the run.
-func (r *Run) ShareJSON(region string) []byte {
-	share := r.Job.ShareOf(region, r.Counts().Total)
-	share.Task.Env = r.envIn(region)
-	b, err := json.Marshal(share)
-	must(err) // the job was decoded from JSON
-	return b
 }

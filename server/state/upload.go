@@ -127,10 +127,10 @@ func (v *view) resolveUploads(job *sheaf.Job) ([]*Upload, error) {
 	return uploads, nil
 }
 
-// MayReadUpload reports whether a node has an execution of a run that refers to an upload.
+// MayReadUpload reports whether a node has an execution of a run that refers to an upload of this region.
 func (s *Snapshot) MayReadUpload(node uint32, url string) bool {
 	for r := range s.LiveRuns() {
-		if s.AssignedOn(r, node) > 0 && slices.Contains(r.Job.Uploads(), url) {
+		if r.Share == nil && s.AssignedOn(r, node) > 0 && slices.Contains(r.Job.Uploads(), url) {
 			return true
 		}
 	}

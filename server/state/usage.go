@@ -30,6 +30,8 @@ type DailyUsage struct {
 	Namespace string            `json:"namespace"`
 	Submitter string            `json:"submitter"`
 	Totals    sheaf.UsageTotals `json:"totals"`
+	// Home is the region whose shares have used it. Such a sum has no submitter, and the home has charged the same to its runs.
+	Home string `json:"home,omitempty"`
 }
 
 // usageCounts spares the commit path from counting rows.
@@ -42,7 +44,11 @@ type usageCounts struct {
 func dayKey(day uint32) []byte { return binary.BigEndian.AppendUint32(nil, day) }
 
 func (u *DailyUsage) key() ([]byte, bool) {
-	return append(dayKey(u.Day), jobKey(u.Namespace, u.Submitter)...), true
+	key := append(dayKey(u.Day), jobKey(u.Namespace, u.Submitter)...)
+	if u.Home != "" {
+		key = append(key, nameKey(u.Home)...)
+	}
+	return key, true
 }
 
 // DailyUsage returns all daily sums, oldest first.
@@ -53,9 +59,10 @@ func (s *Snapshot) DailyUsage() iter.Seq[*DailyUsage] {
 // WatchUsage returns a channel that is closed when a daily sum changes.
 func (s *Snapshot) WatchUsage() <-chan struct{} { return s.watch(tableUsage) }
 
-// Charge adds usage to the run, and to its daily sum when the transaction commits. A share is charged in its home region.
+// Charge adds usage to the run, and to its daily sum when the transaction commits.
 func (r *RunTxn) Charge(u sheaf.UsageTotals) {
-	if r.level >= level.Teams && r.Share == nil && u != (sheaf.UsageTotals{}) {
+	isCounted := r.Share == nil || r.level >= level.Shares && r.Share.Lists == ""
+	if r.level >= level.Teams && isCounted && u != (sheaf.UsageTotals{}) {
 		r.Change().Totals.Add(u)
 		r.charged.Add(u)
 	}
@@ -82,9 +89,13 @@ func (t *Txn) addDailyUsage(r *RunTxn) {
 		}
 		*counts = usageCounts{Day: today, Days: min(counts.Days+1, UsageDays)}
 	}
-	u := &DailyUsage{counts.Day, cmp.Or(r.Job.Namespace, sheaf.DefaultNamespace), cmp.Or(r.Submitter, sheaf.AnonymousSubmitter), r.charged}
+	u := &DailyUsage{Day: counts.Day, Namespace: cmp.Or(r.Job.Namespace, sheaf.DefaultNamespace),
+		Submitter: cmp.Or(r.Submitter, sheaf.AnonymousSubmitter), Totals: r.charged}
+	if r.Share != nil {
+		u.Submitter, u.Home = "", r.Share.Home
+	}
 	switch {
-	case t.addStoredUsage(u):
+	case t.addStoredUsage(u), u.Home != "":
 	case counts.Submitters < MaxDailySubmitters:
 		counts.Submitters++
 	default:
@@ -109,7 +120,10 @@ func (t *Txn) foldOldestDay() {
 	it, err := t.mem.LowerBound(tableUsage, byID, dayKey(EarlierDays+1))
 	must(err)
 	for _, old := range list[*DailyUsage](t, tableUsage, byID, dayKey(it.Next().(*DailyUsage).Day)) {
-		u := &DailyUsage{EarlierDays, old.Namespace, sheaf.OtherSubmitters, old.Totals}
+		u := &DailyUsage{Day: EarlierDays, Namespace: old.Namespace, Submitter: sheaf.OtherSubmitters, Totals: old.Totals}
+		if old.Home != "" {
+			u.Submitter, u.Home = "", old.Home
+		}
 		t.addStoredUsage(u)
 		must(t.mem.Insert(tableUsage, u))
 		must(t.mem.Delete(tableUsage, old))

@@ -15,7 +15,7 @@ func (b *Builder) ApplyUpload(job *sheaf.Job) error {
 	paths := upload.LocalPrograms(job)
 	for i := range job.Inputs {
 		if in := &job.Inputs[i]; strings.HasPrefix(in.Source, "file://") && !in.Upload {
-			in.Upload = b.Upload
+			in.Upload = b.Upload && in.Region == "" // the files of a region stay there
 			paths = append(paths, in.Source)
 		}
 	}
@@ -26,10 +26,6 @@ func (b *Builder) ApplyUpload(job *sheaf.Job) error {
 		return exit.Usagef(
 			"%s is on this machine, but clients run on Linux\nadd -upload, or write a URL or a path that the clients can read",
 			upload.LocalPath(paths[i]))
-	}
-	if b.Upload && job.Multiregion != nil {
-		return exit.Usagef(
-			"-upload: an upload belongs to one region, so a run over several regions cannot read it\ncopy the files to a bucket")
 	}
 	return nil
 }

@@ -93,6 +93,10 @@ func (p *Planner) previewRegion(ctx context.Context, req api.PreviewRequest, reg
 		listing.Split = req.Job.Split
 	}
 	listing.Trigger = nil // it may name inputs of other regions
+	if region != "" {     // they change no partition, and that region may read the uploads and results of the home only for a run
+		listing = listing.WithoutBroadcasts()
+		listing.Task.Workspace = nil
+	}
 	req.Job = *listing
 	client, err := p.Conn.RegionClient(via)
 	if err != nil {

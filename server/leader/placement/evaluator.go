@@ -55,12 +55,15 @@ type Evaluator struct {
 	Suspected func(sheaf.NodeID) bool
 	// OutputsGrace is how long a merge waits for nodes that are down. It only appears in explanations.
 	OutputsGrace time.Duration
+	// Federation is the name of this region in its federation, or "".
+	Federation string
 
 	loads      loadCache
 	pools      poolCache
 	shortages  shortageCache
 	solo       soloNodes
 	localities sync.Map // *scheduler.Locality by run
+	withheld   sync.Map // its keys are the runs of which nothing is placed at present; see [Reclaimer.Recall]
 }
 
 // Enqueue requests an evaluation of a run if it needs work placed, now or at a known time.
@@ -107,7 +110,7 @@ func (e *Evaluator) runWorker(ctx context.Context) error {
 func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, err error) {
 	snap := e.Snapshot()
 	r := snap.Run(id)
-	if r == nil || r.Status.Terminal() {
+	if _, isWithheld := e.withheld.Load(id); isWithheld || r == nil || r.Status.Terminal() {
 		return 0, nil
 	}
 	nowMs := e.Clock.NowMs()

@@ -1,10 +1,12 @@
 package placement
 
 import (
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
@@ -25,7 +27,7 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 			Exclusion: e.exclusion(n, r),
 		})
 	}
-	if len(nodes) > 1 {
+	if len(nodes) > 1 || r != nil && (r.Spread != nil || r.Share != nil) {
 		e.loads.fill(snap, e.Tracker, nodes, index)
 	}
 	countDevices(snap, job, r, nodes, index)
@@ -105,6 +107,9 @@ func (e *Evaluator) Holders(snap *state.Snapshot) (holders []*state.Node) {
 // clientLevel returns the level that a client must support to work on r, a run of job. r is nil for a job that has no run. Clients of
 // 0.1.0 do not find outputs in other regions, and would number the partitions and attempts of such runs incorrectly.
 func clientLevel(snap *state.Snapshot, job *sheaf.Job, r *state.Run) int {
+	if r != nil && r.Share != nil && level.SharesFeature(job) != "" {
+		return level.Shares
+	}
 	if required, _ := level.ForJob(job); required > level.First {
 		return required
 	}
@@ -170,22 +175,41 @@ func slotCount(n *sheaf.Node, need sheaf.Resources) int {
 
 // FeasibleSlots describes the nodes for a run, and returns the slots of those that can run its partitions.
 func (e *Evaluator) FeasibleSlots(snap *state.Snapshot, r *state.Run) ([]scheduler.Node, map[sheaf.NodeID]int) {
-	nodes := e.describeNodes(snap, r.Job, r, e.Clock.NowMs())
-	return nodes, scheduler.BackupCandidates(scheduler.Request{Job: r.Job, Pin: pinnedNode(snap, r), Nodes: nodes})
+	job := r.LocalJob()
+	nodes := e.describeNodes(snap, job, r, e.Clock.NowMs())
+	return nodes, scheduler.BackupCandidates(scheduler.Request{Job: job, Pin: pinnedNode(snap, r), Nodes: nodes})
 }
 
-// Capacity returns how many executions of a run the nodes run concurrently, and how many end per second.
-func (e *Evaluator) Capacity(run sheaf.RunID) (slots int, rate float64) {
-	snap := e.Snapshot()
-	r := snap.Run(run)
-	if r == nil || r.Status.Terminal() {
-		return 0, 0
+// Capacity describes to its home how much of a share the nodes can run, and how much of it waits.
+func (e *Evaluator) Capacity(snap *state.Snapshot, r *state.Run) *wire.RunRate {
+	report := &wire.RunRate{Run: string(r.ID), Rate: e.Tracker.Progress(r.ID, time.Now()).RecentRate}
+	nodes, feasible := e.FeasibleSlots(snap, r)
+	for i := range nodes {
+		if slots, ok := feasible[nodes[i].ID]; ok {
+			report.Slots += uint32(slots)
+			report.Busy += uint32(slots - nodes[i].FreeSlots(slots))
+		}
 	}
-	_, feasible := e.FeasibleSlots(snap, r)
-	for _, n := range feasible {
-		slots += n
+	report.Waiting = uint32(r.Counts().Pending)
+	for _, n := range e.queues(snap, r) {
+		report.Waiting += uint32(n)
 	}
-	return slots, e.Tracker.Progress(run, time.Now()).RecentRate
+	return report
+}
+
+// queues returns how many executions of a run each node has not started, as far as that is known.
+func (e *Evaluator) queues(snap *state.Snapshot, r *state.Run) map[sheaf.NodeID]int {
+	queued := map[sheaf.NodeID]int{}
+	for _, c := range r.NodeCounts() {
+		if n := snap.NodeByNumber(c.Node); n != nil && !r.Stopping() {
+			queued[n.ID] = int(c.Assigned)
+		}
+	}
+	for _, a := range e.Tracker.Attempts(r.ID) {
+		queued[a.Node]--
+	}
+	maps.DeleteFunc(queued, func(_ sheaf.NodeID, n int) bool { return n <= 0 })
+	return queued
 }
 
 // RegionSlots returns how many partitions of a job each region runs concurrently: this one under "", and others by name, as far as they

@@ -76,7 +76,11 @@ func (e *Evaluator) describeCluster(snap *state.Snapshot) demand.Cluster {
 	c := demand.Cluster{Nodes: map[sheaf.NodeID]*sheaf.Node{}, HasHolder: len(e.Holders(snap)) > 0, LogLevel: snap.Level(),
 		Quotas: snap.Quotas(), Reports: map[string]sheaf.LauncherReport{}, Retired: map[sheaf.NodeID]bool{}}
 	for p := range snap.Pools() {
-		c.Pools = append(c.Pools, p.Pool)
+		pool := p.Pool
+		if e.Federation != "" {
+			pool.Node.Attributes = sheaf.InFederation(pool.Node.Attributes, e.Federation)
+		}
+		c.Pools = append(c.Pools, pool)
 	}
 	for n := range snap.Nodes() {
 		c.Nodes[n.ID] = &n.Node

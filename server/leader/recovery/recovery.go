@@ -176,6 +176,22 @@ func (c *Controller) invalidateRemote(
 			return 0, err
 		}
 	}
+	for _, x := range c.regions.ReusedOutages(snap, r) {
+		reason := "node " + x.Node + " of region " + x.Region + " is gone"
+		switch left := grace - time.Since(x.Since); {
+		case left > 0:
+			next = scheduler.Sooner(next, left)
+		case r.Status.Terminal(): // a retry finds lost outputs by their producer
+			err = c.handleReport(ctx, report{sheaf.RegionNode(x.Region), &wire.Lacking{Outputs: x.Outputs, Reason: reason}})
+		default: // the producer keeps them, since the node may come back
+			e, n := x.Partitions, min(len(x.Partitions.First), control.MaxRanges) // the command triggers another pass
+			e.First, e.Count, e.Attempt = e.First[:n], e.Count[:n], e.Attempt[:n]
+			err = c.invalidate(ctx, e, reason)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
 	return next, nil
 }
 
@@ -185,7 +201,7 @@ func (c *Controller) Retry(ctx context.Context, retry *fsm.RetryRun) (fsm.Reply,
 	snap := c.Snapshot()
 	r := snap.Run(id)
 	if r != nil && lost {
-		remote := len(c.regions.Outages(snap, r)) > 0
+		remote := len(c.regions.Outages(snap, r))+len(c.regions.ReusedOutages(snap, r)) > 0
 		if _, err := c.invalidateRemote(ctx, snap, r, 0); err != nil {
 			return fsm.Reply{}, err
 		}

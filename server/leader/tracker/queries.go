@@ -102,8 +102,21 @@ func (t *Tracker) Annotate(nodes []scheduler.Node, run sheaf.RunID, origins []st
 			n.Width = scheduler.Width{IsMeasured: x.width != nil, Cores: int(x.width.GetCores()), Memory: sheaf.Size(x.width.GetMemory()),
 				IsSettled: x.width.GetSettled(), AwaitsPeaks: x.width.GetAwaitsPeaks()}
 			n.Rate = max(x.reportedRate, x.rate.perSecond(now, 2))
+			if n.Region && x.slots > 0 {
+				n.Load = float64(x.busy) / float64(x.slots)
+			}
 		}
 	}
+}
+
+// Waiting returns how many partitions of a run a region has not started, and since when it has had such partitions.
+func (t *Tracker) Waiting(run sheaf.RunID, region sheaf.NodeID) (count int, since time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.runs[run]; r != nil && r.nodes[region] != nil {
+		return r.nodes[region].waiting, r.nodes[region].waitingSince
+	}
+	return 0, since
 }
 
 // Width returns the slots that a node has measured for a run with unstated resources, and whether they have settled. They are 0 if it has

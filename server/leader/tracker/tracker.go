@@ -77,6 +77,10 @@ type nodeStats struct {
 	succeeded, failed int         // recently
 	totalMs           float64     // duration of the committed partitions
 	samples           int         // their number
+
+	// Only regions report these.
+	busy, waiting int
+	waitingSince  time.Time
 }
 
 // execution is an attempt on a node. For a backup, since is zero until the backup is known to run.
@@ -205,6 +209,10 @@ func (t *Tracker) Heartbeat(node sheaf.NodeID, p *wire.Pulse, now time.Time) (ch
 			grown = append(grown, sheaf.RunID(x.Run))
 		}
 		n.slots, n.width, n.reportedRate = int(x.Slots), x.Width, x.Rate
+		if n.waiting == 0 {
+			n.waitingSince = now
+		}
+		n.busy, n.waiting = int(x.Busy), int(x.Waiting)
 	}
 	return changed, grown
 }

@@ -48,14 +48,15 @@ type Config struct {
 	Store      *state.Store
 	Placement  Placement
 	Planner    Planner
+	Queues     Queues
 	Admission  Admission
 	Logger     *slog.Logger
 }
 
 // Placement describes how the nodes of this region suit a share.
 type Placement interface {
-	// Capacity returns how many executions of a share the nodes run concurrently, and how many end per second.
-	Capacity(run sheaf.RunID) (slots int, rate float64)
+	// Capacity describes how much of a share the nodes can run, and how much of it waits.
+	Capacity(snap *state.Snapshot, r *state.Run) *wire.RunRate
 	// Infeasible returns why no node can run a share, or "".
 	Infeasible(run sheaf.RunID) string
 	// Blocked returns why no node can take partitions of a share at present although one may later, or "".
@@ -68,6 +69,12 @@ type Placement interface {
 type Planner interface {
 	// BetweenPlans calls do while no partition is placed.
 	BetweenPlans(do func() error) error
+}
+
+// Queues are those of this region's nodes.
+type Queues interface {
+	// Recall tries to make so many partitions of a share pending. Nothing of the share is placed until release is called.
+	Recall(ctx context.Context, run sheaf.RunID, wanted int) (release func())
 }
 
 // Links are the sessions with all home regions.

@@ -17,32 +17,39 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/multiregion/share"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// SendManifest sends the chunks of a run's sealed manifest, starting with number `from`, and its seal.
-func SendManifest(store *state.Store, r *state.Run, from int, send func(*wire.PutManifestRequest) error) error {
+// SendManifest sends the chunks of a run's sealed manifest that a region may have, starting with number `from`, and its seal.
+func SendManifest(store *state.Store, r *state.Run, region string, from int, send func(*wire.PutManifestRequest) error) (err error) {
 	m := &r.Manifest
 	if !m.Sealed {
 		return sheaf.Unavailable.Errorf("the files of run %s are not listed yet", r.ID)
 	}
-	for i := from; i < len(m.Chunks); i++ {
-		data, err := store.Chunk(r, i)
-		if err != nil {
-			return err
+	chunks, root := r.SharedChunks(region), r.SharedRoot(region)
+	for i := from; i < len(chunks); i++ {
+		k := &wire.ManifestChunk{Run: string(r.ID), SplitAttempt: m.Attempt, Sequence: uint32(i), First: chunks[i].First,
+			Count: chunks[i].Count, Data: m.Root[:]}
+		if chunks[i].Index >= 0 {
+			if k.Data, err = store.Chunk(r, chunks[i].Index); err != nil {
+				return err
+			}
 		}
-		k := &wire.ManifestChunk{Run: string(r.ID), SplitAttempt: m.Attempt, Sequence: uint32(i), First: m.Chunks[i].First,
-			Count: m.Chunks[i].Count, Data: data}
 		if err := send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Chunk{Chunk: k}}); err != nil {
 			return err
 		}
 	}
-	return send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: &wire.ManifestSeal{
-		Run: string(r.ID), SplitAttempt: m.Attempt, Chunks: uint32(len(m.Chunks)), Partitions: m.Partitions, Root: m.Root[:],
-		Bytes:    m.Bytes,
-		Warnings: m.Warnings, ImageDigest: r.Image, Largest: m.Largest,
-	}}})
+	seal := &wire.ManifestSeal{Run: string(r.ID), SplitAttempt: m.Attempt, Chunks: uint32(len(chunks)), Partitions: m.Partitions,
+		Root: root[:], Bytes: m.Bytes, Largest: m.Largest}
+	switch {
+	case r.Share != nil: // a listing; its warnings may name files, so no third region gets them
+		seal.Warnings, seal.ImageDigest, seal.Results, seal.Broadcasts = m.Warnings, r.Image, m.Results, m.Broadcasts
+	case !r.Job.Reuse:
+		seal.ImageDigest = r.Image
+	}
+	return send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: seal}})
 }
 
 // copyManifests copies the lists of files that shares of this home are missing, one after the other.
@@ -113,6 +120,9 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 		}
 		return err
 	}
+	if req.Once {
+		defer l.deleteListing(context.WithoutCancel(ctx), sheaf.RunID(id))
+	}
 	ticker := time.NewTicker(reportWaitAfter)
 	defer ticker.Stop()
 	for {
@@ -123,7 +133,7 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 		case r == nil, r.Status == sheaf.RunCancelled:
 			return errListingGone
 		case r.Manifest.Sealed:
-			return SendManifest(l.Store, r, 0, send)
+			return SendManifest(l.Store, r, home, 0, send)
 		case r.Status.Terminal():
 			return sheaf.Invalid.New(r.Error)
 		}
@@ -136,6 +146,17 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 			if _, reason := l.Placement.Explain(snap, r); !r.Split.Active && len(reason) > 0 { // the home shows it, and retries
 				return sheaf.Unavailable.New(strings.Join(reason, "; "))
 			}
+		}
+	}
+}
+
+// deleteListing deletes a listing that nobody will request again. If that fails, the sweep does it later.
+func (l *Links) deleteListing(ctx context.Context, id sheaf.RunID) {
+	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
+	defer cancel()
+	if r := l.Store.Snapshot().Run(id); r != nil {
+		for _, c := range share.Finish(r, sheaf.RunCancelled, true) {
+			_ = l.apply(ctx, c)
 		}
 	}
 }

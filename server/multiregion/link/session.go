@@ -32,13 +32,14 @@ const (
 	heartbeatInterval = 2 * time.Second
 )
 
-// errResync ends a session so that the next one reports to the home which outputs are left.
-var errResync = errors.New("outputs were lost")
+// errResync ends a session so that the next one reports to the home which outputs are left, and the level of the log.
+var errResync = errors.New("the home needs the state of this region again")
 
 // session is one session with a home region.
 type session struct {
 	*Links
 	home         string
+	logLevel     uint32 // as the home knows it
 	cancel       context.CancelCauseFunc
 	stream       grpc.BidiStreamingClient[wire.FromClient, wire.FromServer]
 	reportDue    chan struct{} // of size 1: something may have to be reported
@@ -108,6 +109,7 @@ func (l *Links) runStream(
 	l.add(region, s) // before the state is read, so that no change is missed
 	defer l.remove(region)
 	snap := l.Store.Snapshot()
+	s.logLevel = snap.Level()
 	if err := s.send(&wire.FromClient{Body: &wire.FromClient_Hello{Hello: s.ledger.Hello(snap, snap.Cluster().ID)}}); err != nil {
 		return err
 	}
@@ -195,8 +197,12 @@ func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServe
 	return nil // leases and requests to copy outputs are for clients
 }
 
-// retract returns pending partitions to the home. None may be placed until they are dropped: it could start, and would run twice.
+// retract returns partitions that have not started to the home. None may be placed until they are dropped: it could start, and would
+// run twice.
 func (s *session) retract(ctx context.Context, request *wire.TakeBack) error {
+	if r := s.Store.Snapshot().Run(sheaf.RunID(request.Run)); r != nil && r.Share != nil && r.Share.Home == s.home {
+		defer s.Queues.Recall(ctx, r.ID, int(request.Most))()
+	}
 	var retracted *wire.TakenBack
 	if err := s.Planner.BetweenPlans(func() error {
 		return s.applyAll(ctx, func(snap *state.Snapshot) (all []*fsm.Command) {
@@ -332,7 +338,7 @@ func (s *session) reportEnded() error {
 // heartbeat reports how much of each share this region can run, and which outputs it cannot reach.
 func (s *session) heartbeat(ctx context.Context, sequence uint64) error {
 	snap := s.Store.Snapshot()
-	if lost := s.ledger.Lost(snap); len(lost) > 0 {
+	if lost := s.ledger.Lost(snap); len(lost) > 0 || snap.Level() != s.logLevel {
 		if err := s.applyAll(ctx, func(*state.Snapshot) []*fsm.Command { return lost }); err != nil {
 			return err
 		}
@@ -345,11 +351,10 @@ func (s *session) heartbeat(ctx context.Context, sequence uint64) error {
 	}
 	for r := range snap.LiveRuns() {
 		if r.Share != nil && r.Share.Home == s.home && r.Share.Lists == "" {
-			slots, rate := s.Placement.Capacity(r.ID)
-			report := &wire.RunRate{Run: string(r.ID), Rate: rate, Slots: uint32(slots)}
+			report := s.Placement.Capacity(snap, r)
 			p.Runs = append(p.Runs, report)
-			p.Rate += rate
-			if slots > 0 {
+			p.Rate += report.Rate
+			if report.Slots > 0 {
 				continue
 			}
 			report.Blocked = s.Placement.Blocked(r.ID)

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -47,20 +48,23 @@ func (c *Clients) connect(id sheaf.NodeID) (wire.NodesClient, error) {
 	return c.Region(region)
 }
 
-// authorizeRead rejects a client unless it merges or reduces the run, or executes a run that reads its result.
+// authorizeRead rejects a client unless it merges or reduces the run, or executes a run that reads its result. The same goes for the
+// runs that reuse its outputs.
 func authorizeRead(ctx context.Context, snap *state.Snapshot, run string) error {
 	caller, secured := wire.PeerIdentity(ctx)
 	if !secured || caller.Role == pki.Server {
 		return nil
 	}
-	r := snap.Run(sheaf.RunID(run))
-	for n := range snap.Nodes() {
-		if n.Name != caller.Name {
-			continue
-		}
-		if r != nil && (r.Merge.Active && r.Merge.Node == n.Number || r.Reduce.Active && r.Reduce.Node == n.Number) ||
-			snap.MayRead(n.Number, sheaf.RunID(run)) {
-			return nil
+	hasOutputs := func(r *state.Run) bool {
+		return r != nil && (r.ID == sheaf.RunID(run) || slices.Contains(r.Reuse.Producers, sheaf.RunID(run)))
+	}
+	for _, n := range snap.NodesNamed(caller.Name) {
+		for r := range snap.LiveRuns() {
+			merges := r.Merge.Active && r.Merge.Node == n.Number || r.Reduce.Active && r.Reduce.Node == n.Number
+			reads := slices.ContainsFunc(r.Reads, func(id sheaf.RunID) bool { return hasOutputs(snap.Run(id)) })
+			if merges && hasOutputs(r) || reads && snap.AssignedOn(r, n.Number) > 0 {
+				return nil
+			}
 		}
 	}
 	return status.Errorf(codes.PermissionDenied, "%s does not merge run %s", caller, run)

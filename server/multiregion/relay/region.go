@@ -1,5 +1,6 @@
 // Package relay passes outputs between regions. Only servers reach other regions. So a Region serves the servers of
-// other regions for all nodes of this one, and Clients lets the clients of this region read outputs that are stored elsewhere.
+// other regions for all nodes of this one, and Clients lets the clients of this region read outputs that are stored elsewhere. A Home
+// serves the inputs of shares.
 package relay
 
 import (

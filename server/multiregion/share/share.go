@@ -60,7 +60,7 @@ func Accepted(snap *state.Snapshot, home state.Home) bool {
 
 // Hello returns the first message of the session: everything that the home has assigned to this region.
 func (l *Ledger) Hello(snap *state.Snapshot, boot string) *wire.Hello {
-	h := &wire.Hello{Node: string(l.node), Session: l.session, BootId: boot, Level: level.Newest}
+	h := &wire.Hello{Node: string(l.node), Session: l.session, BootId: boot, Level: level.Newest, LogLevel: snap.Level()}
 	for r := range snap.Runs() {
 		if r.Share == nil || r.Share.Home != l.home {
 			continue

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/multiregion/link"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -35,7 +36,7 @@ func (l *leader) list(r *state.Run) {
 	other, attempt := l.w.find(n.Remote), r.Split.Attempt
 	c := &fsm.RegisterJob{
 		Run:     fmt.Sprint("listing-", l.name, "-", r.ID, "-", r.Created, "-", l.snap().Epoch(), "-", attempt),
-		JobJson: r.ListingJSON(n.Remote),
+		JobJson: state.EncodeJob(r.ListingJob(n.Remote)),
 		Share: &fsm.Share{Home: l.name, Cluster: l.snap().Cluster().ID, Epoch: l.snap().Epoch(), Created: r.Created, Lists: string(r.ID),
 			First: r.FirstListed()},
 	}
@@ -170,14 +171,11 @@ func (s *session) copyFiles() {
 				s.down(func() { s.copying = false })
 				return
 			}
-			for i := len(r.Manifest.Chunks); i < len(x.Manifest.Chunks); i++ {
-				k := s.home.chunk(x, i, x.Manifest.Chunks[i], string(x.ID), x.Manifest.Attempt)
-				s.down(func() { s.handle(changeShare(r, &fsm.ChangeShare{Chunk: k})) })
-			}
-			s.down(func() {
-				s.handle(changeShare(r, &fsm.ChangeShare{Seal: manifestSeal(x, string(x.ID), x.Manifest.Attempt)}))
-				s.copying = false
+			_ = link.SendManifest(s.home.m.Store(), x, s.worker.name, len(r.Manifest.Chunks), func(m *wire.PutManifestRequest) error {
+				s.down(func() { s.handle(changeShare(r, &fsm.ChangeShare{Chunk: m.GetChunk(), Seal: m.GetSeal()})) })
+				return nil
 			})
+			s.down(func() { s.copying = false })
 		})
 		return
 	}

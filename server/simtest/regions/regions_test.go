@@ -79,7 +79,7 @@ func TestFormerFailures(t *testing.T) {
 // begins shortly before one that finds them.
 func TestPlantedFaultsAreFound(t *testing.T) {
 	for _, c := range []struct{ fault, from, finding string }{
-		{"nofence", "420", "its home has committed"},
+		{"nofence", "0", "its home has committed"},
 		{"noepoch", "75", "without faults"},
 		{"early", "0", "counts as silent"},
 	} {

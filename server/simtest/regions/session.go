@@ -146,10 +146,11 @@ func (s *session) pump() {
 		r := snap.Run(sheaf.RunID(e.Run))
 		if s.specs[r.ID] != r.Generation {
 			s.specs[r.ID], s.stored[r.ID] = r.Generation, true
-			spec := &wire.RunSpec{Run: e.Run, Generation: r.Generation, JobJson: r.ShareJSON(s.worker.name)}
+			spec := &wire.RunSpec{Run: e.Run, Generation: r.Generation, JobJson: state.EncodeJob(r.SharedJob(s.worker.name, true))}
 			ref := &fsm.Share{Home: s.home.name, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), Created: r.Created}
 			if r.Job.Split != nil {
-				ref.Partitions, ref.Manifest = uint32(r.Partitions.Len()), r.Manifest.Root[:]
+				root := r.SharedRoot(s.worker.name)
+				ref.Partitions, ref.Manifest = uint32(r.Partitions.Len()), root[:]
 			}
 			s.down(func() { s.register(spec, ref) })
 		}

@@ -87,7 +87,8 @@ func (b *backfill) findRepairs(n *node) (list []sheaf.Params) {
 			continue
 		}
 		for _, s := range job.allSlices() {
-			if status := b.describe(b.row(job, s, b.offerInStep)); status.State.NeedsRepair() || b.req.Outdated && status.Outdated {
+			r := b.row(job, s, b.offerInStep)
+			if status := b.describe(r); status.State.NeedsRepair() || b.req.Outdated && (status.Outdated || b.isCorrected(r)) {
 				found = append(found, s)
 			}
 		}
@@ -151,7 +152,7 @@ func (b *backfill) repairRow(r *row, d demand) bool {
 	case status.State != sheaf.SliceDone:
 	case isGone:
 		reason = "gone"
-	case d.isCurrent && status.Outdated:
+	case d.isCurrent && (status.Outdated || b.isCorrected(r)):
 		reason = "outdated"
 	case d.isSuspect && b.hasNewData(r):
 		reason = "changed"
@@ -179,6 +180,11 @@ func (b *backfill) repairRow(r *row, d demand) bool {
 		b.start(r, reason)
 	}
 	return false
+}
+
+// isCorrected reports whether a published input of a step has changed since its run, unless this backfill has started that.
+func (b *backfill) isCorrected(r *row) bool {
+	return r.Last.Succeeded() && r.Last.Created <= b.req.Since && b.env.IsCorrected != nil && b.env.IsCorrected(r.node.standing, r.Slice)
 }
 
 // hasNewData reports whether a finished step is to run again, because its source has changed. A step with one attempt may have an effect

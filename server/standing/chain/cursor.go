@@ -45,7 +45,7 @@ func (p *planner) candidates(last Cursor) ([]*state.Slice, Cursor) {
 	if next.versions != last.versions || slices.ContainsFunc(found, mayMatchSeveral) {
 		return n.allSlices(), next
 	}
-	for _, key := range p.env.Remakes(n.name) {
+	for _, key := range slices.Concat(p.env.Remakes(n.name), p.corrected) {
 		if s := n.table.Find(key); s != nil {
 			found = append(found, s)
 		}

@@ -231,7 +231,7 @@ func (s *scenario) start(name string, start Start, step *Step) (run string) {
 	}
 	job, err = s.store.Snapshot().Inherit(job)
 	s.must(err)
-	job, err = periodic.JobForRun(job, time.UnixMilli(int64(s.index)))
+	job, err = periodic.JobForRun(job, time.UnixMilli(int64(s.index)), "global")
 	s.must(err)
 	c.JobJson, err = json.Marshal(job)
 	s.must(err)

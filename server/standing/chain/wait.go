@@ -125,6 +125,19 @@ func (n *node) obstacle() string {
 	return ""
 }
 
+// onlyBeginsSlices reports whether the job has no trigger, and another run of a slice would give the same result: it reads nothing that
+// could be of a later day by now. Such a job often does no more than give each day its slice.
+func (n *node) onlyBeginsSlices() bool {
+	if !n.stands() || n.standing.Paused || n.spec().Trigger != nil || n.hasOneAttempt() || !n.isStored() || !n.hasValues() {
+		return false
+	}
+	return !slices.ContainsFunc(n.spec().Inputs, func(in sheaf.Input) bool {
+		_, reference, _ := sheaf.CutStartReference(in.Source)
+		_, _, isUpload := sheaf.CutUpload(in.Source)
+		return !isUpload && (reference == "" || reference == sheaf.RegionReference)
+	})
+}
+
 // resolve returns the runs of some reads. It waits for those that cannot be read.
 func (p *planner) resolve(reads []read, w *Wait) (runs []*state.Run, ok bool) {
 	for _, x := range reads {
@@ -157,6 +170,8 @@ func (p *planner) need(x read, w *Wait) {
 		p.plan.Recheck = scheduler.Sooner(p.plan.Recheck, p.graceLeft(r))
 		w.waitFor("a node with the result of run %s is down", x.Run)
 		return
+	case w.Slice != nil && slices.Contains(p.corrected, w.Slice.Key) && s.Last.Run == x.Run && s.Last.Succeeded() && up.onlyBeginsSlices():
+		p.plan.Restarts, obstacle = appendNew(p.plan.Restarts, Remake{up.name, x.Key}), ""
 	case obstacle != "":
 	case !isRepeatable || p.Level() < level.Chains:
 		obstacle = "a run is repeated only once, and not if its start has set parameters"

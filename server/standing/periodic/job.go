@@ -9,8 +9,8 @@ import (
 
 // JobForRun returns the job of a run that a standing job starts for a scheduled time. With reuse, the time reaches only a task
 // that names it, so that unchanged partitions are not run again.
-func JobForRun(job *sheaf.Job, t time.Time) (*sheaf.Job, error) {
-	filled, err := Fill(job, t)
+func JobForRun(job *sheaf.Job, t time.Time, region string) (*sheaf.Job, error) {
+	filled, err := Fill(job, t, region)
 	if err != nil {
 		return nil, err
 	}
@@ -20,9 +20,9 @@ func JobForRun(job *sheaf.Job, t time.Time) (*sheaf.Job, error) {
 	return &run, nil
 }
 
-// Fill returns a job with the values of a start at a time.
-func Fill(job *sheaf.Job, t time.Time) (*sheaf.Job, error) {
-	start := sheaf.StartTime{At: t.UTC().Truncate(time.Second)}
+// Fill returns a job with the values of a start at a time, in a region.
+func Fill(job *sheaf.Job, t time.Time, region string) (*sheaf.Job, error) {
+	start := sheaf.StartTime{At: t.UTC().Truncate(time.Second), Region: region}
 	if p := job.Periodic; p != nil && (job.Templated || len(job.Parameters) > 0) {
 		s, err := cron.Parse(p.Cron, p.TimeZone)
 		if err != nil {

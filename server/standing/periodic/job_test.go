@@ -13,17 +13,17 @@ import (
 func TestScheduledTime(t *testing.T) {
 	scheduled := time.Date(2026, 12, 1, 2, 30, 0, 0, time.UTC)
 	job := &sheaf.Job{Periodic: &sheaf.Periodic{Cron: "@daily"}, Task: sheaf.Task{Env: map[string]string{"A": "b"}}}
-	run, err := JobForRun(job, scheduled)
+	run, err := JobForRun(job, scheduled, "global")
 	if err != nil || run.Periodic != nil || run.Task.Env[sheaf.ScheduledAtVariable] != "2026-12-01T02:30:00Z" || run.Task.Env["A"] != "b" ||
 		len(job.Task.Env) != 1 {
 		t.Errorf("got job %+v, %v, and standing variables %v; want the time added to the run only", run, err, job.Task.Env)
 	}
 	job.Reuse = true
-	if run, err := JobForRun(job, scheduled); err != nil || len(run.Task.Env) != 1 {
+	if run, err := JobForRun(job, scheduled, "global"); err != nil || len(run.Task.Env) != 1 {
 		t.Errorf("with reuse: got variables %v, %v; want no time", run.Task.Env, err)
 	}
 	job.Task.Config = map[string]any{"args": []any{"-c", "echo $SHEAF_SCHEDULED_AT"}}
-	if run, err := JobForRun(job, scheduled); err != nil || len(run.Task.Env) != 2 {
+	if run, err := JobForRun(job, scheduled, "global"); err != nil || len(run.Task.Env) != 2 {
 		t.Errorf("with reuse and the variable in the arguments: got variables %v, %v; want the time", run.Task.Env, err)
 	}
 }
@@ -64,7 +64,7 @@ func TestPreviousStart(t *testing.T) {
 func TestLocalDate(t *testing.T) {
 	job := &sheaf.Job{Templated: true, Meta: map[string]string{"day": "${schedule.date} ${schedule.previous_date}"},
 		Periodic: &sheaf.Periodic{Cron: "30 0 * * *", TimeZone: "Europe/Berlin"}}
-	run, err := JobForRun(job, time.Date(2026, 12, 21, 23, 30, 0, 0, time.UTC))
+	run, err := JobForRun(job, time.Date(2026, 12, 21, 23, 30, 0, 0, time.UTC), "global")
 	if err != nil || run.Meta["day"] != "2026-12-22 2026-12-21" {
 		t.Errorf("got dates %q, %v; want December 22 and 21", run.Meta["day"], err)
 	}

@@ -74,7 +74,7 @@ func (c *cluster) lead(snap *state.Snapshot) bool {
 		if x.NextMs > c.now.UnixMilli() {
 			break
 		}
-		cmd, err := Due(snap, x, c.now, JobForRun)
+		cmd, err := Due(snap, x, c.now, func(j *sheaf.Job, t time.Time) (*sheaf.Job, error) { return JobForRun(j, t, "global") })
 		if err != nil {
 			c.t.Fatal(err)
 		}

@@ -1,0 +1,195 @@
+package regions
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/seeded"
+)
+
+// historyJob reads two files in each region. What a task writes depends on its file, an uploaded table, its region's secret, and either a
+// library that only its region reads or an image.
+const historyJob = `job "NAME" {
+  reuse = true
+  INPUTS
+  input "table" {
+    source    = "table"
+    broadcast = true
+  }
+  split { glob = "/**/*.txt" }
+  TASK
+  task "t" {
+    secret "history" { env = "KEY" }
+  }
+  output "out" { merge = "concat" }
+  multiregion {
+    region "us" {}
+    region "eu" {}
+    region "ap" {}
+    unreachable = "wait"
+  }
+}`
+
+const (
+	scriptTask = `shell = "echo $(cat ${item.path} table/word) $KEY $(cat DIR/$(head -c 2 ${item.path}).lib) > out/all"`
+	imageTask  = `image = "docker-archive:DIR/image.tar"
+  shell = "echo $(cat ${item.path} table/word /version) $KEY > out/all"`
+)
+
+// history is a job over three regions, with all that its result depends on.
+type history struct {
+	*federation
+	t               *testing.T
+	name, task, dir string
+	versions, runs  int
+	during          func() // a fault while the next run is under way
+}
+
+// edit is a change between two runs. started is the number of tasks that it must start, or -1 if that depends on timing.
+type edit struct {
+	name    string
+	started int
+	apply   func(h *history)
+}
+
+var commonEdits = []edit{
+	{"nothing", 0, func(*history) {}},
+	{"overwrite a file in ap", 1, func(h *history) { h.putFile(h.ap, "a.txt") }},
+	{"set the secret in eu", 2, func(h *history) { h.putSecret(h.eu) }},
+}
+
+var scriptEdits = []edit{
+	{"set the secret at home", 2, func(h *history) { h.putSecret(h.us) }},
+	{"edit the library of ap", 2, func(h *history) { h.put("ap.lib", h.next()) }},
+	{"edit the table", 6, func(h *history) { h.put("table/word", h.next()) }},
+	{"cut eu off, and change its file and secret", 2, func(h *history) {
+		h.eu.cut(inbound, outbound)
+		h.putFile(h.eu, "b.txt")
+		h.putSecret(h.eu)
+		h.during = h.recover
+	}},
+	{"lose a client of eu", -1, func(h *history) { h.eu.Clients[0].Kill() }},
+	{"lose the home's leader", -1, func(h *history) {
+		h.putFile(h.eu, "a.txt")
+		h.during = func() {
+			h.us.Leader().Kill()
+			h.us.Recover()
+		}
+	}},
+	{"lose the leader of ap", -1, func(h *history) {
+		h.putSecret(h.ap)
+		h.during = func() {
+			h.ap.Leader().Kill()
+			h.ap.Recover()
+		}
+	}},
+}
+
+var imageEdits = []edit{{"overwrite the image", 6, (*history).putImage}}
+
+// reuseHistories: after any history of changes and faults, a run with reuse has the result of a run from nothing. A change in one region
+// starts only the tasks of that region.
+func reuseHistories(f *federation, t *testing.T) {
+	harness.NeedContainerd(t)
+	for n, c := range []struct {
+		name, task string
+		edits      []edit
+	}{
+		{"script", scriptTask, append(scriptEdits, commonEdits...)},
+		{"image", imageTask, append(imageEdits, commonEdits...)},
+	} {
+		h := newHistory(f, t, c.name, c.task)
+		seeded.Rand(1, uint64(n)).Shuffle(len(c.edits), func(i, j int) { c.edits[i], c.edits[j] = c.edits[j], c.edits[i] })
+		h.run(h.name)
+		var done []string
+		for _, e := range c.edits {
+			e.apply(h)
+			done = append(done, e.name)
+			got, started := h.run(h.name)
+			if want, _ := h.run(h.name+"-rerun", "-rerun"); got != want || strings.Count(got, "\n") != 6 {
+				t.Fatalf("%s, after %q:\ngot\n%s\nwant\n%s", c.name, done, got, want)
+			}
+			if e.started >= 0 && started != e.started {
+				t.Errorf("%s, after %q: got %d tasks, want %d", c.name, done, started, e.started)
+			}
+			h.recover()
+		}
+	}
+}
+
+func newHistory(f *federation, t *testing.T, name, task string) *history {
+	h := &history{federation: f, t: t, name: name, task: task, dir: filepath.Join(f.dir, name)}
+	h.put("table/word", h.next())
+	for _, r := range f.regions() {
+		h.putFile(r, "a.txt")
+		h.putFile(r, "b.txt")
+		h.put(r.name+".lib", h.next())
+		h.putSecret(r)
+	}
+	if task == imageTask {
+		h.putImage()
+	}
+	return h
+}
+
+// next returns a new content of the same size as all others.
+func (h *history) next() string {
+	h.versions++
+	return fmt.Sprintf("v%03d\n", h.versions)
+}
+
+func (h *history) put(name, content string) { writeFile(h.t, filepath.Join(h.dir, name), content) }
+
+func (h *history) putFile(r *region, name string) {
+	writeFile(h.t, filepath.Join(r.Shared, h.name, name), r.name+h.next())
+}
+
+func (h *history) putSecret(r *region) {
+	value := api.SecretPut{Value: []byte(h.next()), Jobs: []string{"*"}}
+	if _, err := r.Leader().API.PutSecret(h.t.Context(), "default", "history", value); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *history) putImage() {
+	image := containerdtest.Busybox(h.t)
+	image.Ref, image.Files["version"] = "sheaf.test/regions:1", []byte(h.next())
+	h.put("image.tar", harness.ReadFile(h.t, containerdtest.DockerArchive(h.t, image)))
+}
+
+// run runs the job, and returns its result and the number of partitions that were not reused.
+func (h *history) run(job string, flags ...string) (result string, started int) {
+	h.t.Helper()
+	inputs := ""
+	for _, r := range h.regions() {
+		inputs += fmt.Sprintf("input %[1]q {\nsource = %[2]q\nregion = %[1]q\n}\n", r.name, filepath.Join(r.Shared, h.name))
+	}
+	task := strings.ReplaceAll(h.task, "DIR", h.dir)
+	h.put("job.hcl", strings.NewReplacer("NAME", job, "INPUTS", inputs, "TASK", task).Replace(historyJob))
+	h.runs++
+	id := fmt.Sprint(h.name, "-", h.runs)
+	h.us.Leader().MustRun(append([]string{"job", "run", "-detach", "-upload", "-id", id, filepath.Join(h.dir, "job.hcl")}, flags...)...)
+	if fault := h.during; fault != nil {
+		h.during = nil
+		fault()
+	}
+	p := h.us.WaitSuccess(id).Partitions
+	out := filepath.Join(h.dir, id)
+	h.us.Leader().MustRun("job", "results", id, "-o", out)
+	return harness.ReadFile(h.t, out, "outputs", "out", "all"), p.Total - p.Reused
+}
+
+// writeFile writes a file and the directories above it.
+func writeFile(t testing.TB, path, content string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	harness.WriteFile(t, path, content)
+}
