@@ -1,6 +1,9 @@
 package sheaf
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Job is a complete job: its creator, normally package jobspec, has filled in the defaults. The API uses its JSON
 // form.
@@ -47,9 +50,10 @@ type Job struct {
 }
 
 // Splits reports whether the partitions come from a listing of the inputs. This is the case with a split, and with
-// reuse, which compares the data that partitions read.
+// reuse, which compares the data that partitions read. A listing also finds the version of an input that all nodes must agree on.
 func (j *Job) Splits() bool {
-	return j.Split != nil || (j.Reuse || j.ReadsLatest()) && j.Type != JobOps
+	hasVersion := func(in Input) bool { return in.Latest || in.Result != "" || in.Broadcast && j.Multiregion != nil }
+	return j.Split != nil || (j.Reuse || slices.ContainsFunc(j.Inputs, hasVersion)) && j.Type != JobOps
 }
 
 // Values of the job's enumerations.
@@ -98,7 +102,8 @@ type Input struct {
 	Latest bool `json:"latest,omitempty"`
 	// AllowMissing accepts such a result although it lacks the outputs of failed partitions.
 	AllowMissing bool `json:"allow_missing,omitempty"`
-	// Result identifies that result, so that all nodes of a run read the same. Servers set it in the job that they send to nodes.
+	// Result identifies that result, so that all nodes of a run read the same. Servers set it in the job that they send to nodes. In
+	// the share of a job with count, it is also the version of a broadcast input that the home has found.
 	Result string `json:"result,omitempty"`
 }
 

@@ -199,3 +199,14 @@ func startReferencesIn(s string) []string {
 	names, _ := TemplateReferences(s) // the rules report an unclosed one
 	return slices.DeleteFunc(names, func(name string) bool { return !IsStartReference(name) })
 }
+
+// VariesByStart reports whether a text refers to a parameter or to the schedule.
+func VariesByStart(text string) bool {
+	for {
+		_, reference, rest := CutStartReference(text)
+		if reference != RegionReference {
+			return reference != ""
+		}
+		text = rest
+	}
+}

@@ -28,7 +28,12 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	sum, stamps := sha256.New(), sha256.New()
 	in := job.Inputs[i]
 	in.Broadcast = false // or the rule would ignore it
-	for _, rule := range watchedSplits(job.WithoutBroadcasts(), job.Inputs[i]) {
+	rules := watchedSplits(job.WithoutBroadcasts(), job.Inputs[i])
+	if in.Latest { // its digest must not depend on the job, or an edit would look like a correction of all recent days
+		in.Name, in.Mount = "result", "/result"
+		rules = watchedSplits(&sheaf.Job{}, in)
+	}
+	for _, rule := range rules {
 		singleJob := &sheaf.Job{Inputs: []sheaf.Input{in}, Split: &rule, Reuse: true}
 		prints := shard.NewFingerprinter(singleJob)
 		stats, err := listForTrigger(ctx, job, singleJob, sources, func(v *shard.View) error {

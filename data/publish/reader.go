@@ -1,13 +1,16 @@
 package publish
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
 	"strings"
 
@@ -79,7 +82,7 @@ func (r *Reader) manifest(ctx context.Context) (name string, m Manifest, err err
 		err = sheaf.Conflict.Errorf("%s in %s was replaced after this run had begun", name, r.Input.Source).WithHint("submit the job again")
 	case m.Missing > 0 && !r.Input.AllowMissing:
 		err = sheaf.Invalid.Errorf("the latest result in %s, of run %.100s, lacks the outputs of %d failed partitions",
-			r.Input.Source, m.Run, m.Missing).WithHint("retry that run, or accept such results with allow_missing = true")
+			r.Input.Source, m.Run, m.Missing).WithHint("start that job again, or accept such results with allow_missing = true")
 	}
 	return name, m, err
 }
@@ -132,17 +135,41 @@ func (r *Reader) tree(ctx context.Context) (file string, release func(), err err
 
 // open is a [merged.OpenFunc]. The path of the part is that of its object.
 func (r *Reader) open(ctx context.Context, _ *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
-	f, err := r.Files.Open(ctx, p.Path, "")
-	if err != nil || offset == 0 && length == 0 {
-		return f, err
+	if offset == 0 && (length == 0 || length == p.Size) { // the caller verifies a whole part
+		return r.Files.Open(ctx, p.Path, "")
 	}
-	if length == 0 {
-		length = p.Size - offset
+	name, release, err := r.Cache.GetOrCreate(ctx, "published file "+p.SHA256, func(ctx context.Context, w io.Writer) error {
+		return r.copyVerified(ctx, w, p)
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer release() // an open file stays readable
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
 	}
 	return struct {
 		io.Reader
 		io.Closer
-	}{io.NewSectionReader(f, offset, length), f}, nil
+	}{io.NewSectionReader(f, offset, cmp.Or(length, p.Size-offset)), f}, nil
+}
+
+// copyVerified copies a whole file, because a range of it has no digest.
+func (r *Reader) copyVerified(ctx context.Context, w io.Writer, p sheaf.Part) error {
+	f, err := r.Files.Open(ctx, p.Path, "")
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	sum := sha256.New()
+	if _, err := io.Copy(io.MultiWriter(w, sum), io.LimitReader(f, p.Size+1)); err != nil {
+		return err
+	}
+	if hex.EncodeToString(sum.Sum(nil)) != p.SHA256 {
+		return r.corrupt(ctx, nil, p)
+	}
+	return nil
 }
 
 func (r *Reader) corrupt(_ context.Context, _ *sheaf.File, p sheaf.Part) error {

@@ -28,6 +28,7 @@ func TestRegions(t *testing.T) {
 		{"a killed pipeline of another region", killedPipelineElsewhere, false},
 		{"resuming in another region", resumeElsewhere, false},
 		{"reuse after changes and faults", reuseHistories, false},
+		{"a count with reuse abroad", countAbroad, false},
 		{"nightly totals", nightlyTotals, false},
 		{"traffic", countTraffic, true},
 		{"rates of one and two regions", compareRates, true},

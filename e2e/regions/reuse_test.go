@@ -193,3 +193,22 @@ func writeFile(t testing.TB, path, content string) {
 	}
 	harness.WriteFile(t, path, content)
 }
+
+// countAbroad: a job with count and reuse never started if its constraint excluded the home.
+func countAbroad(f *federation, t *testing.T) {
+	const regions = "multiregion {\nregion \"us\" {}\nregion \"eu\" {}\n}"
+	for _, id := range []string{"abroad-1", "abroad-2"} {
+		f.us.Submit(id, `job "abroad" {
+  count = 2
+  reuse = true
+  shell = "true"
+  constraint {
+    attribute = "${node.region}"
+    value     = "eu"
+  }
+  `+regions+"\n}")
+		if p := f.us.WaitSuccess(id).Partitions; id == "abroad-2" && p.Reused != 2 {
+			t.Errorf("got %+v, want all reused", p)
+		}
+	}
+}

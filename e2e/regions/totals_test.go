@@ -29,7 +29,8 @@ func nightlyTotals(f *federation, t *testing.T) {
 		r.Leader().MustRun("standing", "start", "totals", "-param", "day="+day)
 	}
 	for _, r := range sites {
-		noisy := strings.Replace(harness.ReadFile(t, totalsExample+"totals.hcl"), `"grep -v`, `"sed 's/-row-/-stderr-/' ${item.path} >&2; grep -v`, 1)
+		noisy := strings.Replace(harness.ReadFile(t, totalsExample+"totals.hcl"), `"sed`,
+			`"sed 's/-row-/-stderr-/' ${item.path} >&2; sed`, 1)
 		file := filepath.Join(r.Dir, "totals.hcl")
 		harness.WriteFile(t, file, noisy)
 		r.Leader().MustRun("job", "run", file, "-var", "logs="+filepath.Join(r.Shared, "nightly"))

@@ -8,7 +8,7 @@ job "totals" {
 
   input "logs" { source = "${var.logs}/${param.day}" }
   split { glob = "*.log" }
-  shell = "grep -v '^#' ${item.path} > requests/${item.name}"
+  shell = "sed '/^#/d' ${item.path} > requests/${item.name}"
   output "requests" {}
 
   reduce "count" {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wait"
@@ -47,24 +48,48 @@ func (a *Adopter) probeOnce(ctx context.Context, job *sheaf.Job) func(string) (s
 		x, known := results[region]
 		if !known {
 			x.image, x.programsMs, x.err = a.probe(ctx, job, region)
-			results[region] = x
+			if results[region] = x; x.err != nil {
+				a.Logger.Warn("cannot find out what a region would run; reusing none of its outputs", "job", job.Name, "region", region,
+					"error", x.err)
+			}
 		}
 		return x.image, x.programsMs, x.err
 	}
 }
 
-// Run compares runs until ctx is done.
+// Run compares runs until ctx is done. Those over several regions wait for other regions, so each has a goroutine.
 func (a *Adopter) Run(ctx context.Context) error {
-	return a.Reconcile(ctx, "cannot reuse outputs of earlier runs", func(ctx context.Context) (_ time.Duration, err error) {
+	var background sync.WaitGroup
+	defer background.Wait()
+	var active sync.Map // has the IDs of those runs
+	return a.Reconcile(ctx, "cannot reuse outputs of earlier runs", func(pass context.Context) (_ time.Duration, err error) {
 		for r := range a.Snapshot().LiveRuns() {
-			if r.Reuse.Pending && !r.Stopping() && ctx.Err() == nil {
-				if runErr := a.adopt(ctx, r); runErr != nil {
-					err = errors.Join(err, fmt.Errorf("run %s: %w", r.ID, runErr), wait.Sleep(ctx, control.RetryDelay))
+			switch {
+			case !r.Reuse.Pending || r.Stopping() || pass.Err() != nil:
+			case r.Spread == nil:
+				err = errors.Join(err, a.adoptOrPause(pass, r))
+			default:
+				if _, isActive := active.LoadOrStore(r.ID, true); isActive {
+					continue
 				}
+				background.Go(func() {
+					if err := a.adoptOrPause(ctx, r); err != nil && ctx.Err() == nil {
+						a.Logger.Warn("cannot reuse outputs of earlier runs", "error", err)
+					}
+					active.Delete(r.ID)
+					a.Wake() // it may have failed, or have been split again
+				})
 			}
 		}
 		return 0, err
 	})
+}
+
+func (a *Adopter) adoptOrPause(ctx context.Context, r *state.Run) error {
+	if err := a.adopt(ctx, r); err != nil {
+		return errors.Join(fmt.Errorf("run %s: %w", r.ID, err), wait.Sleep(ctx, control.RetryDelay))
+	}
+	return nil
 }
 
 // adopt compares one run with earlier ones. Partitions that cannot be compared are executed. A returned error is the log's.

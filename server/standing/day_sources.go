@@ -25,9 +25,12 @@ func outsideInputs(job *sheaf.Job) (inputs []sheaf.Input) {
 	return inputs
 }
 
-// isFilled reports whether the source of a run's input differs from that of the job as submitted.
+// isFilled reports whether the source of a run's input differs from that of the job as submitted, by more than the region, which all slices
+// share.
 func isFilled(spec *sheaf.Job, in sheaf.Input) bool {
-	return !slices.ContainsFunc(spec.Inputs, func(own sheaf.Input) bool { return own.Name == in.Name && own.Source == in.Source })
+	return !slices.ContainsFunc(spec.Inputs, func(own sheaf.Input) bool {
+		return own.Name == in.Name && (own.Source == in.Source || !sheaf.VariesByStart(own.Source))
+	})
 }
 
 // sourceDigests returns the digests of the sources of a job without a trigger, if a backfill may need them.

@@ -58,8 +58,12 @@ func (r *Run) ResolvedJob() *sheaf.Job { return r.Job.WithResults(r.Manifest.Res
 func (r *Run) LocalJob() *sheaf.Job {
 	job := r.ResolvedJob()
 	switch {
-	case r.Spread == nil || job.Split == nil:
+	case r.Spread == nil || job.Split == nil && (r.Partitions != nil || !job.Splits()):
 		return job
+	case job.Split == nil:
+		clone := *job
+		clone.Constraints = shard.ListingConstraints(job)
+		return &clone
 	case r.Partitions == nil:
 		region, _ := r.Listing()
 		return shard.ListingJob(job, region)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"maps"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
@@ -16,6 +17,11 @@ import (
 func (r *Run) SharedJob(region string, checksReuse bool) *sheaf.Job {
 	share := r.ResolvedJob().ShareOf(region, r.Counts().Total)
 	share.Task.Env, share.Reuse = r.envIn(region), r.Job.Reuse && checksReuse
+	for i, in := range share.Inputs {
+		if in.Broadcast && !in.Latest && share.Split == nil { // so that the share has a manifest too
+			share.Inputs[i].Result = r.Manifest.Broadcasts[in.Name]
+		}
+	}
 	r.aliasResults(share)
 	return share
 }
@@ -34,8 +40,43 @@ func (r *Run) ListingJob(region string) *sheaf.Job {
 func (r *Run) ProbeJob(region string) *sheaf.Job {
 	probe := r.Job.ShareOf(region, 1).Stated()
 	probe.Inputs, probe.Split, probe.Count, probe.Reuse = nil, nil, 1, true
-	probe.Task.Workspace = nil
+	probe.Task.Workspace, probe.Task.Worker = nil, nil
+	probe.Task.Config, _ = withoutItems(probe.Task.Config).(map[string]any)
+	probe.Task.Env = maps.Clone(probe.Task.Env)
+	for name, value := range probe.Task.Env {
+		probe.Task.Env[name] = withoutItems(value).(string)
+	}
 	return probe
+}
+
+// withoutItems returns a copy of a value of a task's config, without the references that only a split can fill in.
+func withoutItems(value any) any {
+	switch v := value.(type) {
+	case string:
+		kept := ""
+		for v != "" {
+			literal, name, rest, _ := sheaf.CutReference(v)
+			if kept, v = kept+sheaf.EscapeTemplate(literal), rest; sheaf.IsReference(name) {
+				kept += "${" + name + "}"
+			} else if name == "" {
+				break
+			}
+		}
+		return kept
+	case []any:
+		list := make([]any, len(v))
+		for i, entry := range v {
+			list[i] = withoutItems(entry)
+		}
+		return list
+	case map[string]any:
+		fields := map[string]any{}
+		for key, entry := range v {
+			fields[key] = withoutItems(entry)
+		}
+		return fields
+	}
+	return value
 }
 
 // ResultAlias returns the name by which other regions read the result of a run of the home. They may have a run with the same ID.

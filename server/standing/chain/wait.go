@@ -131,10 +131,12 @@ func (n *node) onlyBeginsSlices() bool {
 	if !n.stands() || n.standing.Paused || n.spec().Trigger != nil || n.hasOneAttempt() || !n.isStored() || !n.hasValues() {
 		return false
 	}
+	if n.spec().Publish != nil { // a task may read today's data by itself, and must not replace what was published for that day
+		return false
+	}
 	return !slices.ContainsFunc(n.spec().Inputs, func(in sheaf.Input) bool {
-		_, reference, _ := sheaf.CutStartReference(in.Source)
 		_, _, isUpload := sheaf.CutUpload(in.Source)
-		return !isUpload && (reference == "" || reference == sheaf.RegionReference)
+		return !isUpload && !sheaf.VariesByStart(in.Source)
 	})
 }
 
