@@ -15,6 +15,9 @@ const (
 	NodeDown  NodeStatus = "down" // its executions were declared lost
 )
 
+// SlowHost is the reason for which a node waits for a host that has sent no status.
+const SlowHost = "slow"
+
 // Node is a client as the servers see it.
 type Node struct {
 	ID         NodeID            `json:"id"`                   // stays the same across restarts

@@ -31,8 +31,8 @@ const (
 
 // Throttle delays the requests to hosts that limit their rate. The zero value is ready to use, also concurrently.
 //
-// A host signals its limit with 429 (Too Many Requests), or with 503 and Retry-After. Every request to that host then waits
-// for the pause. After it one request goes first, and each response allows one more concurrent request (slow start), so a
+// A host signals its limit with 429 (Too Many Requests), or with 503 or 504 and Retry-After. Every request to that host then
+// waits for the pause. After it one request goes first, and each response allows one more concurrent request (slow start), so a
 // host that is still busy sees no thundering herd. For other hosts the only cost is a map lookup.
 //
 // All sources of a node share one Throttle. A source with its own retries calls [Throttle.Acquire] before each request and
@@ -40,6 +40,7 @@ const (
 type Throttle struct {
 	mu    sync.Mutex
 	hosts map[string]*hostState // by name and port
+	slow  map[*Pause]bool       // see [Throttle.ReportSlow]
 }
 
 // Pause is a host that gets no requests before Until.
@@ -139,7 +140,22 @@ func (h *Throttle) waitForPause(ctx context.Context, name string) error {
 	}
 }
 
-// Paused lists the hosts that have a pause, by name.
+// ReportSlow lists a host among the paused ones until end is called, so that users see what their run waits for. It delays no request.
+func (h *Throttle) ReportSlow(wait Pause) (end func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.slow == nil {
+		h.slow = map[*Pause]bool{}
+	}
+	h.slow[&wait] = true
+	return func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		delete(h.slow, &wait)
+	}
+}
+
+// Paused lists the hosts that have a pause or are slow, by name.
 func (h *Throttle) Paused() []Pause {
 	now := time.Now()
 	h.mu.Lock()
@@ -150,13 +166,18 @@ func (h *Throttle) Paused() []Pause {
 			all = append(all, Pause{Host: name, Until: state.until, Reason: state.reason})
 		}
 	}
-	slices.SortFunc(all, func(a, b Pause) int { return cmp.Compare(a.Host, b.Host) })
-	return all
+	for wait := range h.slow {
+		all = append(all, *wait)
+	}
+	slices.SortStableFunc(all, func(a, b Pause) int { return cmp.Compare(a.Host, b.Host) })
+	return slices.CompactFunc(all, func(a, b Pause) bool { return a.Host == b.Host })
 }
+
+var pausingStatuses = []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
 
 // retryAfter reports whether a response demands a pause, and its length; 0 means unspecified.
 func retryAfter(resp *http.Response, now time.Time) (pause time.Duration, rejected bool) {
-	if resp == nil || resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusServiceUnavailable {
+	if resp == nil || !slices.Contains(pausingStatuses, resp.StatusCode) {
 		return 0, false
 	}
 	value := resp.Header.Get("Retry-After")

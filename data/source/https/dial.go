@@ -69,8 +69,8 @@ var (
 	teredo       = prefixes("2001::/32") // stores the IPv4 address inverted
 )
 
-// checkAddress rejects addresses that jobs must not reach through this node.
-func checkAddress(a netip.Addr, allowPrivate bool) error {
+// CheckAddress rejects addresses that jobs must not reach through this node.
+func CheckAddress(a netip.Addr, allowPrivate bool) error {
 	v4 := embeddedIPv4(a)
 	switch {
 	case inRanges(blockedRanges, v4) || inRanges(blockedRanges, a) || inRanges(teredo, a):
@@ -134,7 +134,7 @@ func (d dialer) dial(ctx context.Context, network, address string) (net.Conn, er
 	}
 	var errs []error
 	for _, a := range addrs {
-		if err := checkAddress(a, d.allowPrivate); err != nil {
+		if err := CheckAddress(a, d.allowPrivate); err != nil {
 			errs = append(errs, fmt.Errorf("host %q: %w", host, err))
 			continue
 		}

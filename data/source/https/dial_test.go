@@ -23,7 +23,7 @@ func TestAddresses(t *testing.T) {
 		"255.255.255.255": "never", "2001:0:1::1": "never",
 	} {
 		a := netip.MustParseAddr(addr)
-		open, strict := checkAddress(a, true), checkAddress(a, false)
+		open, strict := CheckAddress(a, true), CheckAddress(a, false)
 		got := ""
 		switch {
 		case open != nil && strict != nil:
@@ -40,7 +40,7 @@ func TestAddresses(t *testing.T) {
 // TestNeverDialed checks the first address of every range that no configuration allows.
 func TestNeverDialed(t *testing.T) {
 	for _, p := range blockedRanges {
-		if err := checkAddress(p.Addr(), true); sheaf.ClassOf(err) != sheaf.Denied {
+		if err := CheckAddress(p.Addr(), true); sheaf.ClassOf(err) != sheaf.Denied {
 			t.Errorf("%s: got %v, want Denied", p, err)
 		}
 	}

@@ -23,7 +23,7 @@ func (d dialer) proxy() func(*http.Request) (*url.URL, error) {
 			addresses, _ = d.resolve(r.Context(), "ip", r.URL.Hostname())
 		}
 		for _, a := range addresses {
-			if err := checkAddress(a, d.allowPrivate); err != nil {
+			if err := CheckAddress(a, d.allowPrivate); err != nil {
 				return nil, err
 			}
 		}

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -26,51 +24,15 @@ const (
 	baseBackoff = 200 * time.Millisecond
 	// blockTimeout limits the request for one block to one gateway, which may have to search for it.
 	blockTimeout = 60 * time.Second
-	// maxHostConns is the maximum number of connections to one host.
-	maxHostConns = 32
-	// maxRedirects allows one redirect to the subdomain and one from http to https.
-	maxRedirects = 2
+	// slowBlock is how long a block may take until the user learns which gateway the run waits for.
+	slowBlock = 5 * time.Second
 )
 
 // gatewayClient fetches blocks from the configured gateways.
 type gatewayClient struct {
 	gatewayList
-	client   *http.Client
+	router   *router
 	throttle *httpio.Throttle
-}
-
-func newClient() *http.Client {
-	dialer := &net.Dialer{Timeout: 10 * time.Second}
-	return &http.Client{
-		Timeout:       blockTimeout,
-		CheckRedirect: followSubdomainRedirect,
-		Transport: &http.Transport{
-			Proxy: nil, TLSHandshakeTimeout: 10 * time.Second, ForceAttemptHTTP2: true, DisableCompression: true,
-			DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-				if host, port, err := net.SplitHostPort(addr); err == nil && strings.HasSuffix(host, ".localhost") {
-					addr = net.JoinHostPort("localhost", port) // not every resolver knows the subdomains of localhost (RFC 6761)
-				}
-				return dialer.DialContext(ctx, network, addr)
-			},
-			// A subdomain gateway has another host name for each block, so MaxIdleConns limits the idle connections.
-			IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: maxHostConns, MaxIdleConnsPerHost: maxHostConns,
-			MaxIdleConns: 2 * maxHostConns,
-		},
-	}
-}
-
-// followSubdomainRedirect follows a redirect from https://HOST/ipfs/CID to https://CID.ipfs.HOST: subdomain gateways give each
-// CID its own origin. Any other redirect counts as the gateway's response, since the operator did not configure its
-// target.
-func followSubdomainRedirect(next *http.Request, via []*http.Request) error {
-	from, to := via[0].URL, next.URL
-	label, ok := strings.CutSuffix(strings.ToLower(to.Hostname()), ".ipfs."+strings.ToLower(from.Hostname()))
-	samePort := to.Port() == from.Port() && to.Scheme == from.Scheme
-	upgraded := from.Scheme == "http" && to.Scheme == "https" && to.Port() == "" && from.Port() == ""
-	if !ok || label == "" || strings.Contains(label, ".") || !samePort && !upgraded || len(via) > maxRedirects {
-		return http.ErrUseLastResponse
-	}
-	return nil
 }
 
 // Get tries the gateways in turn, starting with the one that last had a block.
@@ -140,14 +102,10 @@ func (g *gatewayClient) getFrom(ctx context.Context, u *url.URL, c cid.Cid) ([]b
 
 // send uses the permit for one request. It reports whether to retry after the gateway's pause.
 func (g *gatewayClient) send(ctx context.Context, permit *httpio.Permit, u *url.URL) (block []byte, retry bool, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
-	if err != nil {
-		permit.Release(nil)
-		return nil, false, err
-	}
-	req.Header.Set("Accept", "application/vnd.ipld.raw")
-	req.Header.Set("User-Agent", "sheaf")
-	resp, err := g.client.Do(req)
+	ctx, cancel := context.WithTimeout(ctx, blockTimeout)
+	defer cancel()
+	go g.reportIfSlow(ctx, u.Host)
+	resp, err := g.router.get(ctx, u, g.urls)
 	if err != nil {
 		permit.Release(nil)
 		return nil, false, err
@@ -159,8 +117,6 @@ func (g *gatewayClient) send(ctx context.Context, permit *httpio.Permit, u *url.
 	switch s := resp.StatusCode; {
 	case s == http.StatusNotFound || s == http.StatusGone:
 		return nil, false, sheaf.NotFound.New("it has no such block")
-	case s >= 300 && s < 400:
-		return nil, false, fmt.Errorf("got %q, a redirect to another host", resp.Status)
 	case s != http.StatusOK:
 		return nil, false, fmt.Errorf("got %q", resp.Status)
 	}
@@ -172,4 +128,14 @@ func (g *gatewayClient) send(ctx context.Context, permit *httpio.Permit, u *url.
 		return nil, false, fmt.Errorf("its block has more than %d bytes", unixfs.MaxBlock)
 	}
 	return block, false, nil
+}
+
+// reportIfSlow shows that a request takes long, until its context is done.
+func (g *gatewayClient) reportIfSlow(ctx context.Context, host string) {
+	if wait.Sleep(ctx, slowBlock) != nil {
+		return
+	}
+	deadline, _ := ctx.Deadline()
+	defer g.throttle.ReportSlow(httpio.Pause{Host: host, Until: deadline, Reason: sheaf.SlowHost})()
+	<-ctx.Done()
 }

@@ -44,7 +44,7 @@ func Opener(o Options) (source.Opener, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, throttle := newClient(), cmp.Or(o.Throttle, &httpio.Throttle{})
+	router, throttle := newRouter(o.User), cmp.Or(o.Throttle, &httpio.Throttle{})
 	return func(rawURL string) (source.Source, error) {
 		root, subPath, err := parse(rawURL)
 		if err != nil {
@@ -61,7 +61,7 @@ func Opener(o Options) (source.Opener, error) {
 			return nil, sheaf.Denied.New("the configuration of this client names no gateway to IPFS").WithField("source").
 				WithHint(`add ipfs { gateways = ["http://127.0.0.1:8080"] } to its client block`)
 		}
-		var blocks unixfs.Blocks = &gatewayClient{gatewayList: gateways, client: client, throttle: throttle}
+		var blocks unixfs.Blocks = &gatewayClient{gatewayList: gateways, router: router, throttle: throttle}
 		if o.Cache != nil {
 			blocks = blockCache{origin: blocks, cache: o.Cache}
 		}

@@ -226,8 +226,7 @@ func TestRedirects(t *testing.T) {
 		{"https://example.org/ipfs/x", "https://ipfs.example.org/", false},
 		{"https://example.org/ipfs/x", "https://a.b.ipfs.example.org/", false},
 	} {
-		next, via := httptest.NewRequest(http.MethodGet, c.to, nil), httptest.NewRequest(http.MethodGet, c.from, nil)
-		if got := followSubdomainRedirect(next, []*http.Request{via}) == nil; got != c.follow {
+		if got := isSubdomain(parseURL(t, c.from), parseURL(t, c.to)); got != c.follow {
 			t.Errorf("redirect from %s to %s: got followed %v, want %v", c.from, c.to, got, c.follow)
 		}
 	}

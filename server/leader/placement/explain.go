@@ -243,6 +243,10 @@ func (e *Evaluator) throttleWaits(snap *state.Snapshot, r *state.Run) (waits []s
 			if len(waits) == maxListed {
 				return append(waits, "and it waits for more hosts")
 			}
+			if x.Reason == sheaf.SlowHost {
+				waits = append(waits, fmt.Sprintf("node %s waits for %s, which is slow to send a block", node, x.Host))
+				continue
+			}
 			waits = append(waits, fmt.Sprintf("node %s waits %v for %s, which answered %q: the host asks for fewer requests",
 				node, left.Round(time.Second), x.Host, x.Reason))
 		}
