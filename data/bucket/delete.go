@@ -76,6 +76,31 @@ func (b *Prefix) Clear(ctx context.Context, dir string, keep func(string, bool) 
 	return b.abortAll(ctx, slices.DeleteFunc(uploads, func(u upload) bool { return keep(u.name, false) }))
 }
 
+// ClearVersions deletes the versions and delete markers that [Prefix.Clear] has left below a directory, if the bucket has versions and
+// allows that. Otherwise they stay for its lifecycle rules.
+func (b *Prefix) ClearVersions(ctx context.Context, dir string, keep func(string, bool) bool) {
+	if b.client.IsGoogle() {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	versions := make(chan minio.ObjectInfo)
+	go func() {
+		defer close(versions)
+		for o := range b.client.ListObjects(ctx, b.bucket, minio.ListObjectsOptions{Prefix: b.prefix + dir + "/", Recursive: true,
+			WithVersions: true}) {
+			if o.Err != nil || o.VersionID == "" || keep(strings.TrimPrefix(o.Key, b.prefix), true) {
+				continue
+			}
+			select {
+			case versions <- o:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	_ = b.deleteAll(ctx, versions) // see above
+}
+
 // deleteAll deletes objects, and returns the first error.
 func (b *Prefix) deleteAll(ctx context.Context, objects <-chan minio.ObjectInfo) (firstErr error) {
 	unlessGone := func(err error) error {

@@ -25,8 +25,13 @@ type upload struct {
 // its ID, and only if the run has marked its name shortly before it began, and later than any other run.
 func (b *Prefix) SweepUploads(ctx context.Context, run sheaf.RunID, mayAbort func(name string) bool) (hasOthers bool, err error) {
 	own, err := b.listUploads(ctx, markerName(run, ""))
-	if err != nil || len(own) == 0 {
+	if err != nil {
 		return false, err
+	}
+	if len(own) == 0 { // MinIO lists only the uploads of a whole key
+		if own, err = b.listUploads(ctx, ProbeName(run)); err != nil || len(own) == 0 {
+			return false, err
+		}
 	}
 	all, err := b.listUploads(ctx, "")
 	if err != nil {

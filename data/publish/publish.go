@@ -33,6 +33,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wait"
@@ -171,8 +172,18 @@ func sweep(ctx context.Context, p Destination, run sheaf.RunID, upTo, generation
 	if err != nil {
 		return err
 	}
+	var hadParts atomic.Bool
+	defer func() { // a bucket with versions would keep each output twice
+		if versioned, ok := p.(bucketDestination); ok && hadParts.Load() {
+			versioned.ClearVersions(ctx, path.Join(string(run), partsDir), func(name string, _ bool) bool {
+				n, ok := partGeneration(run, name)
+				return !ok || n > generation
+			})
+		}
+	}()
 	err = p.Clear(ctx, string(run), func(name string, complete bool) bool {
 		if n, ok := partGeneration(run, name); ok {
+			hadParts.Store(true)
 			return n > generation
 		}
 		if n, ok := attemptIn(run, name); ok && n > upTo || isForeign(run, name) {

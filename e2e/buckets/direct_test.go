@@ -36,7 +36,11 @@ type site struct {
 
 // newSite starts a cluster whose lasting clients have some drivers.
 func newSite(t *testing.T, servers int, drivers string) *site {
-	s := &site{user: newUser(t)}
+	return newUserSite(newUser(t), servers, drivers)
+}
+
+func newUserSite(u *user, servers int, drivers string) *site {
+	s, t := &site{user: u}, u.t
 	counter := func(sum *atomic.Int64) string {
 		return s.newEndpoint(func(w http.ResponseWriter, r *http.Request) bool {
 			sum.Add(max(r.ContentLength, 0))

@@ -32,6 +32,7 @@ const (
 
 // directUploads is the command's side of -direct.
 type directUploads struct {
+	probe  string // the ID of the upload
 	out    *place.Out
 	bucket *bucket.Prefix
 	dir    string // see [delivery.Delivery]
@@ -61,6 +62,7 @@ func offerBucket(ctx context.Context, in execution.Inputs, id sheaf.RunID, dir s
 		d.record.close(true)
 		return nil, delivery.Delivery{}, err
 	}
+	d.probe = probe
 	return d, delivery.Delivery{URL: url, Dir: dir, Probe: probe, Encryption: to.Encryption()}, nil
 }
 
@@ -86,6 +88,7 @@ func (d *directUploads) close(client *api.Client, placed int) error {
 	s, _, err := client.Summary(ctx, string(d.run.ID), api.Read{})
 	isSettled := err == nil && s.Status.Terminal() && s.Partitions.Succeeded == placed
 	hasOthers, err := d.sweep(ctx, d.run, isSettled)
+	d.bucket.Abort(ctx, bucket.ProbeName(d.run.ID), d.probe) // the sweep may not be able to list it
 	// After an interruption, a node may begin an upload before it learns of it.
 	d.record.close(err == nil && !hasOthers && s.Status != sheaf.RunCancelled && s.Status.Terminal())
 	for record, run := range abandonedRecords(d.run) {
