@@ -175,6 +175,9 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		if a.opts.Job != nil && d == "containerd" { // the user's variables lead to their logins, and credential helpers need them
 			env = slices.Concat(os.Environ(), env, []string{schema.UserLoginsVariable + "=1"})
 		}
+		if a.opts.Job != nil && d == "wasm" {
+			env = append(env, moduleCacheSetting())
+		}
 		if d == "exec" && cc.Exec != nil && cc.Exec.InheritEnv != nil && *cc.Exec.InheritEnv {
 			env = append(env, localexec.PassToTasks(os.Environ())...)
 		}
@@ -285,4 +288,9 @@ func (a *Agent) checkClient() error {
 // ForgetCluster lets the client of a data directory join another cluster; see [client.ForgetCluster]. The agent must not be running.
 func ForgetCluster(dataDir string) error {
 	return client.ForgetCluster(filepath.Join(dataDir, "client"))
+}
+
+// moduleCacheSetting returns the variable with which the driver wasm keeps compiled code beyond one command.
+func moduleCacheSetting() string {
+	return schema.ModuleCacheVariable + "=" + localexec.CacheDir("wasm")
 }

@@ -1,6 +1,7 @@
 package jobspec
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -53,6 +54,10 @@ func setDefault[T comparable](isSet func(string) bool, path string, dst *T, valu
 
 func applyDefaults(j *sheaf.Job, isSet func(path string) bool) {
 	j.SettleTemplates()
+	defaultPaths(j.Inputs, j.Outputs)
+	if j.Reduce != nil {
+		defaultPaths(nil, j.Reduce.Outputs)
+	}
 	setDefault(isSet, "type", &j.Type, sheaf.JobBatch)
 	setDefault(isSet, "namespace", &j.Namespace, defaultNamespace)
 	if j.Datacenters == nil && !isSet("datacenters") {
@@ -169,4 +174,14 @@ func explicitZeroErrors(j *sheaf.Job, isSet func(path string) bool) []*sheaf.Err
 		check("split.max_bytes", "max_bytes", s.MaxBytes == 0, sizeRangeFor("split.max_bytes").String())
 	}
 	return found
+}
+
+// defaultPaths puts the inputs and outputs that have no path at their names.
+func defaultPaths(inputs []sheaf.Input, outputs []sheaf.Output) {
+	for i := range inputs {
+		inputs[i].Mount = cmp.Or(inputs[i].Mount, "/"+inputs[i].Name)
+	}
+	for i := range outputs {
+		outputs[i].Path = cmp.Or(outputs[i].Path, "/"+outputs[i].Name)
+	}
 }

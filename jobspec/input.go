@@ -21,7 +21,8 @@ func (b *block) input() sheaf.Input {
 	return in
 }
 
-func (c *checker) inputs(inputs []sheaf.Input) {
+func (c *checker) inputs(j *sheaf.Job) {
+	inputs := j.Inputs
 	if len(inputs) > maxBlocks {
 		c.fail("inputs", fmt.Sprintf("there are %d inputs", len(inputs)), fmt.Sprint(maxBlocks),
 			"put files that belong together below one source")
@@ -36,7 +37,9 @@ func (c *checker) inputs(inputs []sheaf.Input) {
 				"leave out upload")
 		}
 		c.latestInput(path, in)
-		c.mountPath(path+".mount", "mount", in.Mount, "/input")
+		if !isLibraryMount(j, in.Mount) {
+			c.mountPath(path+".mount", "mount", in.Mount, "/input")
+		}
 		names = append(names, in.Name)
 	}
 	c.unique("inputs", "input", names)

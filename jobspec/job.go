@@ -164,7 +164,7 @@ func (c *checker) job(j *sheaf.Job) {
 		c.intValue("keep", "keep", j.Keep)
 	}
 	c.notify(j.Notify)
-	c.inputs(j.Inputs)
+	c.inputs(j)
 	c.inputRegions(j)
 	if j.Split != nil {
 		c.split(j)

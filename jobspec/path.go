@@ -24,14 +24,6 @@ func cleanPath(p string) string {
 // hasDotDot reports whether a segment is "..".
 func hasDotDot(p string) bool { return slices.Contains(strings.Split(p, "/"), "..") }
 
-// System directories, at which nothing can be mounted. Mounts below reservedDirs are not possible either; the others may
-// contain user data.
-var (
-	reservedDirs = []string{"/bin", "/boot", "/dev", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/proc", "/sbin", "/sys",
-		"/usr/bin", "/usr/lib", "/usr/lib32", "/usr/lib64", "/usr/libexec", "/usr/sbin"}
-	systemDirs = []string{"/home", "/opt", "/root", "/run", "/tmp", "/usr", "/usr/local", "/var", "/var/lib", "/var/run"}
-)
-
 // mountPath checks the path at which the task sees a directory.
 func (c *checker) mountPath(field, name, p, example string) bool {
 	switch {
@@ -47,9 +39,7 @@ func (c *checker) mountPath(field, name, p, example string) bool {
 		c.fail(field, fmt.Sprintf("%s %s is not in its shortest form", name, quoted(p)), "", "write "+quoted(path.Clean(p)))
 	case len(p) > maxPath:
 		c.fail(field, fmt.Sprintf("%s is %d bytes long", name, len(p)), fmt.Sprintf("%d bytes", maxPath), "shorten it")
-	case p == "/" || slices.Contains(systemDirs, p) || slices.ContainsFunc(reservedDirs, func(d string) bool {
-		return sheaf.PathWithin(p, d)
-	}):
+	case sheaf.IsSystemDir(p):
 		c.fail(field, fmt.Sprintf("%s %s is a system directory", name, quoted(p)), "",
 			fmt.Sprintf(`use a separate directory, as in "%s"`, example))
 	default:
@@ -64,6 +54,11 @@ const maxPath = 1024
 // isMountPath reports whether a task can see a directory at a path.
 func isMountPath(p string) bool { return (&checker{}).mountPath("", "", p, "") }
 
+// isLibraryMount reports whether a path is a valid mount only because the job's task is a module.
+func isLibraryMount(j *sheaf.Job, p string) bool {
+	return j.Task.IsLibraryPath(p) && isMountPath("/x"+p)
+}
+
 // mountPoint is a path at which the task sees a directory.
 type mountPoint struct{ field, owner, path string }
 
@@ -71,7 +66,7 @@ type mountPoint struct{ field, owner, path string }
 func (c *checker) overlap(job *sheaf.Job) {
 	var mounts []mountPoint
 	add := func(p mountPoint) {
-		if isMountPath(p.path) { // other errors are reported separately
+		if isMountPath(p.path) || isLibraryMount(job, p.path) { // other errors are reported separately
 			mounts = append(mounts, p)
 		}
 	}

@@ -83,7 +83,7 @@ func (c *checker) secretFile(field string, s sheaf.TaskSecret, files map[string]
 	if !c.mountPath(field, "file", s.File, secretDir+"/"+s.Name) {
 		return
 	}
-	if dir := path.Dir(s.File); dir == "/" || slices.Contains(systemDirs, dir) {
+	if dir := path.Dir(s.File); sheaf.IsSystemDir(dir) {
 		c.fail(field, fmt.Sprintf("file %s is in %s, which would then contain only secrets", quoted(s.File), quoted(dir)), "",
 			fmt.Sprintf(`use a separate directory, as in "%s/%s"`, secretDir, s.Name))
 		return

@@ -153,14 +153,14 @@ func enableItems(s *sheaf.Split) {
 // directory under their names. Those work with and without mounts. They are on one line, so that line numbers stay. The client
 // removes the links, once background processes no longer need them.
 func shellPrelude(j *sheaf.Job) string {
+	defaultPaths(j.Inputs, j.Outputs)
 	links := map[string]string{}
-	for i := range j.Inputs {
-		in := &j.Inputs[i]
-		in.Mount, links[in.Name] = cmp.Or(in.Mount, "/"+in.Name), "SHEAF_INPUT_"
+	for _, in := range j.Inputs {
+		links[in.Name] = "SHEAF_INPUT_"
 	}
-	for i := range j.Outputs {
-		if out := &j.Outputs[i]; out.Path != sheaf.WorkingDir {
-			out.Path, links[out.Name] = cmp.Or(out.Path, "/"+out.Name), "SHEAF_OUTPUT_"
+	for _, out := range j.Outputs {
+		if out.Path != sheaf.WorkingDir {
+			links[out.Name] = "SHEAF_OUTPUT_"
 		}
 	}
 	prelude := shellscript.StrictMode

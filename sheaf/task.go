@@ -34,6 +34,12 @@ type Task struct {
 // IsTraced reports whether the task allows tracing.
 func (t *Task) IsTraced() bool { return t.Trace == nil || *t.Trace }
 
+// IsLibraryPath reports whether the task is a module, and a path is where interpreters look for their library. A module has no system
+// that an input there would hide.
+func (t *Task) IsLibraryPath(p string) bool {
+	return t.Driver == "wasm" && (PathWithin(p, "/lib") || PathWithin(p, "/usr"))
+}
+
 // JobFile is a file that is embedded in the job. The task finds it in its working directory.
 type JobFile struct {
 	Path       string `json:"path"`                 // relative, clean

@@ -12,6 +12,8 @@ const (
 	ContainerdVariable = "CONTAINERD_ADDRESS"
 	// UserLoginsVariable is set to make the driver containerd pull with its user's `docker login` or `podman login`.
 	UserLoginsVariable = "SHEAF_CONTAINERD_USER_LOGINS"
+	// ModuleCacheVariable names a directory in which the driver wasm keeps compiled code for later commands.
+	ModuleCacheVariable = "SHEAF_WASM_CACHE"
 )
 
 // ContainerdSocket returns the socket that the driver containerd uses with this process's environment.

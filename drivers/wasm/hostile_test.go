@@ -42,11 +42,17 @@ func TestPrepareRejectsInvalidModules(t *testing.T) {
 		"no _start":           {guest{export: "main"}.bytes(), "no function _start", "GOOS=wasip1"},
 		"a library":           {guest{export: "_initialize"}.bytes(), "a library", "c-shared"},
 		"_start with a value": {guest{params: true}.bytes(), "takes or returns", "GOOS=wasip1"},
-		"an import of nobody": {guest{imports: []wasmImport{{"env", "no_such", 0}}}.bytes(), "env.no_such", "GOOS=wasip1"},
+		"an import of nobody": {guest{imports: []wasmImport{{"env", "no_such", 0}}}.bytes(), "env.no_such", "link the library"},
 		"an unknown of WASI":  {guest{imports: wasi("fd_teleport")}.bytes(), "wasi_snapshot_preview1.fd_teleport", "GOOS=wasip1"},
 		"another signature":   {guest{imports: wasi("proc_exit")}.bytes(), "proc_exit with another signature", "GOOS=wasip1"},
 		"a memory of nobody":  {guest{imports: []wasmImport{{"env", "memory", 2}}}.bytes(), "memory env.memory", "GOOS=wasip1"},
 		"built for browsers":  {guest{imports: []wasmImport{{"gojs", "runtime.wasmExit", 0}}}.bytes(), "gojs.runtime.wasmExit", "GOOS=js"},
+		"a tail call":         {guest{body: []byte{0x12, 0}}.bytes(), "uses tail calls", "-mno-tail-call"},
+		"a tag":               {section(noopModule, 13, []byte{0, 0}), "uses exceptions", "-fno-exceptions"},
+		"a throw of C++":      {guest{imports: []wasmImport{{"env", "__cxa_throw", 0}}}.bytes(), "__cxa_throw", "-fno-exceptions"},
+		"a thread":            {guest{imports: []wasmImport{{"wasi", "thread-spawn", 0}}}.bytes(), "uses threads", "-pthread"},
+		"an atomic fence":     {guest{memory: [2]byte{1, 1}, body: []byte{0xfe, 3, 0}}.bytes(), "uses threads", "-matomics"},
+		"built by Emscripten": {guest{imports: []wasmImport{{"a", "b", 0}}}.bytes(), "a.b", "Emscripten's JavaScript"},
 		"a bad body":          {guest{body: []byte{0xff, 0xff}}.bytes(), "not valid", "GOOS=wasip1"},
 	} {
 		t.Run(name, func(t *testing.T) {

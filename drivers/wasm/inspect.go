@@ -78,11 +78,8 @@ func validateModule(c wazero.CompiledModule, host map[string]api.FunctionDefinit
 	}
 	for _, f := range c.ImportedFunctions() {
 		module, name, _ := f.Import()
-		if module != wasi_snapshot_preview1.ModuleName {
-			return missingImport(module, name)
-		}
 		hostFunc, ok := host[name]
-		if !ok {
+		if !ok || module != wasi_snapshot_preview1.ModuleName {
 			return missingImport(module, name)
 		}
 		if !slices.Equal(hostFunc.ParamTypes(), f.ParamTypes()) || !slices.Equal(hostFunc.ResultTypes(), f.ResultTypes()) {
@@ -114,8 +111,15 @@ func missingImport(module, name string) *fault {
 		f.hint = "the module is for a browser (GOOS=js); use GOOS=wasip1"
 	case strings.Contains(module, ":"):
 		f.hint = "the module is for the component model; " + f.hint
-	case module == "env" && strings.HasPrefix(name, "emscripten"), module == "wbg", strings.HasPrefix(module, "__wbindgen"):
-		f.hint = "the module is for a browser; " + f.hint
+	case module == "env" && (strings.HasPrefix(name, "__cxa_") || strings.HasPrefix(name, "_Unwind_")):
+		f.hint = "the module uses exceptions; " + exceptions.hint
+	case module == "env" && (strings.Contains(name, "emscripten") || strings.HasPrefix(name, "invoke_") || strings.HasPrefix(name, "__syscall_")),
+		module == "a": // as Emscripten shortens names
+		f.hint = "the module is for a browser, and needs Emscripten's JavaScript; build it with wasi-sdk instead"
+	case module == "wbg", strings.HasPrefix(module, "__wbindgen"), strings.HasSuffix(module, ".js"):
+		f.hint = "the module is for a browser, and needs JavaScript; build it without wasm-bindgen, with --target wasm32-wasip1"
+	case module == "env":
+		f.hint = "link the library that has this function, or leave out its callers: a module gets only the functions of WASI"
 	}
 	return f
 }
@@ -125,6 +129,9 @@ func compileFault(err error) *fault {
 	msg := firstLines(err.Error(), 1)
 	if strings.Contains(msg, "EOF") || strings.Contains(msg, "unexpected end") {
 		return invalidModule("the module is truncated or corrupt: %s", msg)
+	}
+	if f, ok := disabledFeature(msg); ok {
+		return f.fault()
 	}
 	if strings.Contains(msg, "feature") && strings.Contains(msg, "disabled") {
 		return invalidModule("the module uses a WebAssembly feature that is not supported: %s", msg)

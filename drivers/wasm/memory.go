@@ -50,7 +50,7 @@ func newGuestMemory() (*guestMemory, error) {
 
 // reset prepares the memory for a guest with the given limit in bytes.
 func (m *guestMemory) reset(limit uint64) {
-	m.limit = min(limit/wasmPage*wasmPage, addressSpace)
+	m.limit = min(limit/wasmPage*wasmPage, addressSpace-wasmPage) // at the full size, wazero would trap on every access
 	m.size, m.peak, m.growFailed = 0, 0, false
 }
 

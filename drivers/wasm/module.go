@@ -63,6 +63,9 @@ func (h *host) module(ref moduleRef) (*module, *fault) {
 	if sum := sha256.Sum256(code); hex.EncodeToString(sum[:]) != ref.digest {
 		return nil, internalFault(fmt.Errorf("the prepared module %s is corrupt: digest mismatch", ref.dir))
 	}
+	if f := checkFeatures(code); f != nil {
+		return nil, f
+	}
 	m, f := h.compile(ref, code, true)
 	if f != nil && !h.compiler {
 		// The cache is missing or corrupt, and this worker may not write a new one.
@@ -82,10 +85,18 @@ func (h *host) module(ref moduleRef) (*module, *fault) {
 	return m, nil
 }
 
+// newRuntimeConfig chooses wazero's engine. See RATIONALE.md, "WebAssembly is interpreted on arm64".
+func newRuntimeConfig() wazero.RuntimeConfig {
+	if runtime.GOARCH == "arm64" {
+		return wazero.NewRuntimeConfigInterpreter()
+	}
+	return wazero.NewRuntimeConfig()
+}
+
 func (h *host) compile(ref moduleRef, code []byte, cached bool) (*module, *fault) {
 	m := &module{digest: ref.digest}
 	// See RATIONALE.md, "WebAssembly has neither exceptions nor tail calls".
-	config := wazero.NewRuntimeConfig().WithCoreFeatures(api.CoreFeaturesV2 | experimental.CoreFeaturesExtendedConst)
+	config := newRuntimeConfig().WithCoreFeatures(api.CoreFeaturesV2 | experimental.CoreFeaturesExtendedConst)
 	if cached {
 		var err error
 		if m.cache, err = wazero.NewCompilationCacheWithDir(filepath.Join(ref.dir, cacheDir)); err != nil {

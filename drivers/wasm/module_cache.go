@@ -96,7 +96,7 @@ func (m *moduleCache) acquire(ctx context.Context, ref moduleRef) (*preparedModu
 		}
 		m.mu.Unlock()
 		if first {
-			p.minMemory, p.err = m.spawner.compile(ctx, ref)
+			p.minMemory, p.err = m.spawner.compileCached(ctx, ref)
 			if p.err != nil {
 				m.mu.Lock()
 				delete(m.byDigest, ref.digest)

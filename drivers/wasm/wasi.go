@@ -24,7 +24,8 @@ var allocatingCalls = []string{"fd_write", "fd_pwrite", "path_open", "path_creat
 // it after EXDEV.
 var crossingCalls = []string{"path_rename", "path_link"}
 
-// instantiateWASI adds wazero's WASI to a runtime, and makes it report a full /tmp and paths in different mounts.
+// instantiateWASI adds wazero's WASI to a runtime, and makes it report a full /tmp and paths in different mounts, and wait for
+// deadlines.
 func instantiateWASI(ctx context.Context, runtime wazero.Runtime, tmp *guestfs.Tmp) error {
 	builder := runtime.NewHostModuleBuilder(wasi_snapshot_preview1.ModuleName)
 	wasi_snapshot_preview1.NewFunctionExporter().ExportFunctions(builder)
@@ -56,6 +57,9 @@ func instantiateWASI(ctx context.Context, runtime wazero.Runtime, tmp *guestfs.T
 		}
 		return errno
 	})
+	poll := definitions["poll_oneoff"]
+	builder.NewFunctionBuilder().WithGoModuleFunction(withDeadlines(poll, definitions["clock_time_get"]), poll.ParamTypes(), poll.ResultTypes()).
+		Export("poll_oneoff")
 	if err := original.Close(ctx); err != nil {
 		return err
 	}

@@ -1,30 +1,17 @@
 # Runs a Python script in WebAssembly, once for each text.
 
 job "python" {
-  input "texts" {
-    source = "texts"
-    mount  = "/texts"
+  input "texts" { source = "texts" }
+  input "lib" { # the standard library and the packages; at /lib, where Python looks
+    source    = "lib"
+    broadcast = true
   }
-  input "scripts" {
-    source    = "scripts"
-    mount     = "/scripts"
-    broadcast = true # every partition sees all of it
-  }
-
-  split {
-    base_path = "/texts"
-    glob      = "*.txt"
-    each      = true
-  }
-
+  split { glob = "*.txt" }
   task "count" {
     driver = "wasm"
     config {
       module = "python.wasm"
-      args   = ["/scripts/words.py", "${item.path}"]
-    }
-    resources {
-      memory = "256MiB"
+      args   = ["words.py"] # beside this file
     }
   }
 }

@@ -23,7 +23,30 @@ import (
 func (d *Dir) AttachScripts(ctx context.Context, j *sheaf.Job, t *sheaf.Task, env map[string]string) error {
 	s := scriptSearch{dir: d, task: t, refs: taskReferences(t, d.Path, env), tried: map[triedGlob]bool{}, journals: map[string]string{}}
 	s.skip = slices.Concat(LinkNames(j, t), []string{d.name}, d.linked) // editing one job of the file must not affect the others
+	if t.Driver != "wasm" {
+		return s.run(ctx)
+	}
+	if t != &j.Task {
+		j = j.Reducing()
+	}
+	if slices.ContainsFunc(j.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }) { // they would be in the result
+		return nil
+	}
+	s.mounts = moduleMounts(j)
+	s.skip = append(s.skip, s.mounts...)
 	return s.run(ctx)
+}
+
+// moduleMounts returns the paths at which a module sees something else than the files of its job. Its working directory is its root.
+func moduleMounts(j *sheaf.Job) []string {
+	paths := []string{"tmp", "dev"}
+	for _, in := range j.Inputs {
+		paths = append(paths, strings.TrimPrefix(in.Mount, "/"))
+	}
+	for _, out := range j.Outputs {
+		paths = append(paths, strings.TrimPrefix(out.Path, "/"))
+	}
+	return paths
 }
 
 // taskReferences returns what the arguments and variables of a task refer to.
@@ -56,6 +79,7 @@ type scriptSearch struct {
 	refs references // that are not tried yet
 
 	skip     []string // paths that are not sent
+	mounts   []string // of a module; no file may be within one, or above it
 	tried    map[triedGlob]bool
 	linked   linkedScripts
 	journals map[string]string // of databases: their paths on this machine, by their names in the job
@@ -119,7 +143,10 @@ func (s *scriptSearch) scan(f sheaf.JobFile) {
 // tryFile adds the file that a word names, if there is one.
 func (s *scriptSearch) tryFile(name string) error {
 	top, _, _ := strings.Cut(name, "/")
-	isSkipped := slices.Contains(s.skip, top) || slices.Contains(s.skip, name)
+	isSkipped := slices.Contains(s.skip, top) || slices.Contains(s.skip, name) ||
+		slices.ContainsFunc(s.mounts, func(dir string) bool {
+			return sheaf.PathWithin("/"+name, "/"+dir) || sheaf.PathWithin("/"+dir, "/"+name)
+		})
 	if isSkipped || !filepath.IsLocal(name) || Index(s.task.Files, name) >= 0 {
 		return nil
 	}

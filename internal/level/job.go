@@ -89,6 +89,8 @@ func regionalFeature(j *sheaf.Job) string {
 	switch {
 	case j.ReadsLatest():
 		return "inputs with latest"
+	case slices.ContainsFunc(j.Inputs, func(in sheaf.Input) bool { return j.Task.IsLibraryPath(in.Mount) && sheaf.IsSystemDir(in.Mount) }):
+		return "modules with an input at /lib or /usr"
 	case j.Publish.IsSelective():
 		return "jobs that publish only some outputs"
 	case j.Templated && slices.ContainsFunc(j.StartReferences(), func(r sheaf.StartReference) bool { return r.Name == sheaf.RegionReference }):

@@ -138,7 +138,7 @@ func hasShell(job *sheaf.Job) bool { return slices.ContainsFunc(job.Tasks(), (*s
 func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, opts jobspec.Options) error {
 	err := b.attachNamedFiles(job, src.Dir)
 	for _, t := range job.Tasks() {
-		namesFiles := t.IsShell() || (opts.Local && t.Driver == "exec")
+		namesFiles := t.IsShell() || t.Driver == "wasm" || (opts.Local && t.Driver == "exec")
 		if err == nil && namesFiles {
 			err = b.dir.AttachScripts(ctx, job, t, b.Env)
 		}

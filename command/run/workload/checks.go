@@ -3,6 +3,7 @@ package workload
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -39,6 +40,9 @@ func (w *Work) CheckProgram(ui *output.UI) error {
 		return nil // tasks search other directories
 	case w.Command.Argv()[0] != sheaf.EscapeTemplate(name):
 		return nil // a shell or a placeholder decides
+	case !isSearched && isModule(name):
+		return exit.Usagef("cannot run %q: it is a WebAssembly module, which runs only in its sandbox\nuse `agent job run -local -wasm %s`",
+			name, phrase.ShellQuote(name))
 	case req.Image.IsSet() && !isInProject:
 		return nil // it is a program of the image
 	case req.On.Local:
@@ -53,6 +57,20 @@ func (w *Work) CheckProgram(ui *output.UI) error {
 		failure.Code = exit.Usage
 	}
 	return failure
+}
+
+func isModule(name string) bool {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() { // opening a FIFO would block
+		return false
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var magic [4]byte
+	_, _ = io.ReadFull(f, magic[:]) // a shorter file is none
+	return string(magic[:]) == "\x00asm"
 }
 
 // findProgram returns the error that a shell would report for a program, or nil.
