@@ -40,7 +40,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: help version build demo test test-system test-launchers test-consensus explore test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test backfill-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: kubernetes-tools everywhere-test test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs bench-regions
+.PHONY: kubernetes-tools everywhere-test test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs bench-regions wasm-python-test
 .PHONY: network-test safety-test race-test pool-test kubernetes-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -249,7 +249,7 @@ kubernetes-tools: system-tools # which downloads all modules: the cluster has no
 
 test-pods: kubernetes-tools ## run the README's job on Kubernetes, both ways; needs micromamba, and cgroup v1 or SHEAF_TEST_KUBECONFIG
 	@$(WITH_KUBERNETES) $(RUN_TESTS) \
-	  "-count 1 -tags $(TAGS),kubernetes -run TestManual$(if $(SHEAF_TEST_KUBECONFIG),,|TestInstallation)" ./e2e/kubernetes
+	  "-count 1 -tags $(TAGS),kubernetes -run TestManual$(if $(SHEAF_TEST_KUBECONFIG),,|TestInstallation|TestStrictCluster)" ./e2e/kubernetes
 
 kubernetes-test: kubernetes-tools ## test pods with a real kubelet, under faults; needs the same, and takes ten minutes
 	$(WITH_KUBERNETES) $(LONG_TEST) -tags $(TAGS),kubernetes -parallel 2 -timeout 40m ./e2e/kubernetes
@@ -260,6 +260,11 @@ everywhere-test: system-tools kubernetes-tools ## run the table of features on e
 
 bench-kubernetes: kubernetes-tools ## compare -on kubernetes with an Indexed Job, and measure it with 50 pods; takes ten minutes
 	$(WITH_KUBERNETES) $(LONG_TEST) -tags $(TAGS),kubernetes -timeout 1h ./e2e/kubernetes -run '^$$' -bench . -benchtime 1x
+
+wasm-python-test: ## build CPython for WebAssembly, and run its example locally and on a cluster; takes ten minutes the first time
+	tools/install-missing python:tabulate=python3-tabulate
+	e2e/wasm-python $(TOOLS)/wasm-python
+	SHEAF_TEST_WASM_PYTHON=$(abspath $(TOOLS)/wasm-python) $(LONG_TEST) -tags $(TAGS),wasmpython ./e2e -run TestWasmPython
 
 python-test: system-packages ## install the Python package from a wheel and from Git, and follow its page on every target and in Jupyter; run 500 jobs of Snakemake
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/python -long

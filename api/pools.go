@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -18,6 +19,11 @@ func (c *Client) PutPool(ctx context.Context, pool sheaf.Pool) error {
 // Pool returns a pool with its demand.
 func (c *Client) Pool(ctx context.Context, name string) (sheaf.PoolStatus, error) {
 	return call[sheaf.PoolStatus](ctx, c, http.MethodGet, poolPath(name), nil, nil)
+}
+
+// AwaitDemand is [Client.Pool], but waits up to a time while no work needs the pool. Servers of 0.8.0 reject that as invalid.
+func (c *Client) AwaitDemand(ctx context.Context, name string, limit time.Duration) (sheaf.PoolStatus, error) {
+	return call[sheaf.PoolStatus](ctx, c, http.MethodGet, poolPath(name), url.Values{"wait": {limit.String()}}, nil)
 }
 
 // Pools lists all pools with their demand, by name.

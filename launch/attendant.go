@@ -20,6 +20,7 @@ const (
 // waits, and lends the terminal to one that prompts.
 type attendant struct {
 	show func(message string) // nil if there is no login
+	skip int64                // the bytes of stderr that belong to earlier logins
 }
 
 // attend watches a login until finish is called. finish returns the error of ctx if the user has pressed Ctrl-C at a prompt.
@@ -55,7 +56,7 @@ func (a attendant) attend(conn *Connection) (finish func(ctx context.Context, ha
 func (a attendant) watch(conn *Connection, loan *terminalLoan, stop <-chan struct{}) {
 	ticker := time.NewTicker(attendPoll)
 	defer ticker.Stop()
-	var shown, size int64
+	shown, size := a.skip, a.skip
 	for printed := time.Now(); ; {
 		select {
 		case <-stop:
@@ -63,8 +64,8 @@ func (a attendant) watch(conn *Connection, loan *terminalLoan, stop <-chan struc
 		case <-ticker.C:
 		}
 		wantsTerminal := isStopped(loan.group)
-		if info, err := conn.stderr.Stat(); err == nil && min(info.Size(), maxBanner) > size {
-			size, printed = min(info.Size(), maxBanner), time.Now()
+		if info, err := conn.stderr.Stat(); err == nil && min(info.Size(), a.skip+maxBanner) > size {
+			size, printed = min(info.Size(), a.skip+maxBanner), time.Now()
 		}
 		if shown < size && (wantsTerminal || loan.isLent || time.Since(printed) >= messageDelay) {
 			text, _ := io.ReadAll(io.NewSectionReader(conn.stderr, shown, size-shown)) // a part will do

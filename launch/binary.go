@@ -1,6 +1,8 @@
 package launch
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"debug/elf"
 	"errors"
 	"fmt"
@@ -10,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/zeebo/xxh3"
 )
 
@@ -31,6 +34,8 @@ type Binary struct {
 	size     int64
 	machines []string
 	digest   func() (string, error)
+	// Packed returns the content in the format of gzip, and SHA256 its digest. Both compute it once.
+	Packed, SHA256 func() ([]byte, error)
 }
 
 // OpenBinaries opens the named agents, then this program if it is one for Linux, and then those that lie beside it.
@@ -69,8 +74,23 @@ func openBinary(name string) (*Binary, error) {
 		_, err := io.Copy(sum, b.content())
 		return fmt.Sprintf("%x", sum.Sum128().Bytes()), err
 	})
+	b.Packed = sync.OnceValues(func() ([]byte, error) {
+		var packed bytes.Buffer
+		zip, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed) // the level is valid
+		_, err := io.Copy(zip, b.content())
+		err = errors.Join(err, zip.Close())
+		return packed.Bytes(), err
+	})
+	b.SHA256 = sync.OnceValues(func() ([]byte, error) {
+		sum := sha256.New()
+		_, err := io.Copy(sum, b.content())
+		return sum.Sum(nil), err
+	})
 	return b, nil
 }
+
+// Machine returns what `uname -m` prints where the binary runs.
+func (b *Binary) Machine() string { return b.machines[0] }
 
 func (b *Binary) content() io.Reader { return io.NewSectionReader(b.file, 0, b.size) }
 
@@ -88,11 +108,7 @@ func selectBinary(list []*Binary, system, machine string) (*Binary, error) {
 		"get this version for Linux on that architecture, and add -agent-binary FILE", machine)
 }
 
-// AgentFor returns the content of the first binary for a Linux machine, as uname prints it.
-func AgentFor(list []*Binary, machine string) (io.Reader, error) {
-	b, err := selectBinary(list, "Linux", machine)
-	if err != nil {
-		return nil, err
-	}
-	return b.content(), nil
+// AgentFor returns the first binary for a Linux machine, as uname prints it.
+func AgentFor(list []*Binary, machine string) (*Binary, error) {
+	return selectBinary(list, "Linux", machine)
 }

@@ -176,11 +176,13 @@ func (c *Connection) start() (err error) {
 		return err
 	}
 	defer stdout.Close()
-	if c.stdin, err = c.cmd.StdinPipe(); err != nil {
+	if terminal, ok := c.cmd.Stdin.(*os.File); ok {
+		c.stdin = terminal
+	} else if c.stdin, err = c.cmd.StdinPipe(); err != nil {
 		return err
 	}
 	c.cmd.Stdout, c.cmd.Stderr = stdout, c.stderr
-	c.cmd.Env = launchEnv()
+	c.cmd.Env = append(launchEnv(), c.cmd.Env...)
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread() // dieWithParent kills the process when the thread that started it ends

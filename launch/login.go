@@ -47,7 +47,7 @@ func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Co
 	timeout := config.connectTimeout()
 	limit := []string{"-o", fmt.Sprintf("ConnectTimeout=%.0f", timeout.Seconds())}
 	attempt := func(more []string) (*Connection, hostFacts, error) {
-		return startShell(ctx, sshCommand(config.options(), more, destination), attendant{show})
+		return startShell(ctx, sshCommand(config.options(), more, destination), attendant{show: show})
 	}
 	switch {
 	case mayPrompt && config.hasProxy(): // BatchMode does not reach the login to a jump host, and a timeout would run while the user types

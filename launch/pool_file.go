@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -130,12 +129,6 @@ func (b poolBlock) pool() (sheaf.Pool, error) {
 		}
 	}
 	return pool, cmp.Or(p.err, pool.WithDefaults().Validate())
-}
-
-// ParsePodPatch parses the YAML that is merged into each pod.
-func ParsePodPatch(text string) (patch map[string]any, err error) {
-	err = yaml.Unmarshal([]byte(text), &patch)
-	return patch, err
 }
 
 // fieldParser parses optional values, and keeps the first error.

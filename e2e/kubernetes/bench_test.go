@@ -52,7 +52,7 @@ func BenchmarkItems(b *testing.B) {
 	}
 }
 
-// BenchmarkWidth measures the command while 50 pods run: its peak memory with that of its kubectl, and how often it has sent the agent.
+// BenchmarkWidth measures the command while 50 pods run: its peak memory with that of its kubectl, and how often it has started kubectl.
 func BenchmarkWidth(b *testing.B) {
 	needOwnCluster(b)
 	u := createTeam(b)
@@ -62,12 +62,12 @@ func BenchmarkWidth(b *testing.B) {
 		printf '#!/bin/sh\necho "$*" >> ~/calls; exec %s "$@"\n' $(command -v kubectl) > ../bin/kubectl; chmod +x ../bin/kubectl
 		PATH=~/bin:$PATH agent run "${user[@]}" -image busybox:1.37 -j 50 -sweep i=1..50 -- sleep 7777{i} & command=$!
 		await '[ $(pgrep -cf "^sleep 7777") = 50 ]'
-		peak=$(for p in $command $(pgrep -P $command -f pod-pipe); do grep VmHWM /proc/$p/status; done | awk '{ s += $2 } END { print s }')
-		kill $command; wait $command || true; echo measured $peak $(grep -c gunzip ~/calls)`)
-	var kib, uploads float64
-	if _, err := fmt.Sscanf(out[strings.LastIndex(out, "measured"):], "measured %g %g", &kib, &uploads); err != nil {
+		peak=$(for p in $command $(pgrep -P $command -f unix-socket); do grep VmHWM /proc/$p/status; done | awk '{ s += $2 } END { print s }')
+		kill $command; wait $command || true; echo measured $peak $(wc -l < ~/calls)`)
+	var kib, calls float64
+	if _, err := fmt.Sscanf(out[strings.LastIndex(out, "measured"):], "measured %g %g", &kib, &calls); err != nil {
 		b.Fatal(err)
 	}
 	b.ReportMetric(kib*1024/1e6, "MB")
-	b.ReportMetric(uploads, "uploads")
+	b.ReportMetric(calls, "calls")
 }

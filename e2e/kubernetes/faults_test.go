@@ -14,8 +14,9 @@ running
 `
 
 func TestConnection(t *testing.T) {
-	newTeam(t).run(waiting + `each cat /tmp/up | grep . | sort > begun; pkill -KILL -P $command -f pod-pipe; sleep 3
-		pkill -STOP -P $command -f pod-pipe; sleep 20; finish; diff begun printed`)
+	newTeam(t).run(waiting + `each cat /tmp/up | grep . | sort > begun; pkill -KILL -P $command -f unix-socket; sleep 3
+		pkill -STOP -f "^/.sheaf/agent plugin pod-pipe" --ns $(pgrep -nf "^/.sheaf/agent plugin pod-pipe") --nslist pid
+		sleep 20; finish; diff begun printed`)
 }
 
 func TestLostPods(t *testing.T) {

@@ -47,11 +47,19 @@ func TestMain(m *testing.M) {
 	}}.Main(m)
 }
 
-// newRegistry returns a registry whose manifests below private/ need the login team:password.
+// newRegistry returns a registry whose manifests below private/ need the login team:password. An image below busy/ is
+// refused with 429 for the first seconds in which it is pulled.
 func newRegistry() http.Handler {
 	images := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
+	var firstPulls sync.Map
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		isPull := strings.HasPrefix(r.UserAgent(), "containerd")
+		if repository, _, _ := strings.Cut(r.URL.Path, "/manifests/"); isPull && strings.HasPrefix(repository, "/v2/busy/") {
+			if first, _ := firstPulls.LoadOrStore(repository, time.Now()); repository != r.URL.Path && time.Since(first.(time.Time)) < 3*time.Second {
+				w.WriteHeader(http.StatusTooManyRequests)
+				return
+			}
+		}
 		user, password, _ := r.BasicAuth()
 		if isPull && strings.HasPrefix(r.URL.Path, "/v2/private/") && user+":"+password != "team:password" {
 			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
@@ -85,7 +93,7 @@ func push(t testing.TB, ref string, image containerdtest.Image) {
 
 func busybox(t testing.TB) containerdtest.Image {
 	image := containerdtest.Busybox(t)
-	for _, applet := range strings.Fields("awk chmod cp gunzip tr mv timeout uname wget") {
+	for _, applet := range strings.Fields("awk chmod cp gunzip id tr mv timeout uname wget") {
 		image.Links["bin/"+applet] = "busybox"
 	}
 	image.Files["bin/bash"] = []byte("#!/bin/sh\nexec sh \"$@\"\n") // for shell lines
@@ -129,7 +137,8 @@ func createTeam(t testing.TB) *team {
 		pause.Entrypoint = []string{"sleep", "1000000"}
 		push(t, "library/pause:1", pause)
 	})
-	u := &team{t, harness.TempDir(t), fmt.Sprintf("%s-%d", strings.ToLower(t.Name()), os.Getpid()), timeout}
+	u := &team{t, harness.TempDir(t),
+		fmt.Sprintf("%s-%d", strings.ToLower(strings.ReplaceAll(t.Name(), "/", "-")), os.Getpid()), timeout}
 	harness.WriteFile(t, u.dir+"/small.yaml", "spec: {containers: [{resources: {requests: {cpu: 200m, memory: 100Mi}}}]}")
 	harness.WriteFile(t, u.dir+"/project/.keep", "")
 	u.run(`k create namespace $NAMESPACE

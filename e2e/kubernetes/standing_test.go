@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -16,7 +17,8 @@ func newInstaller(t *testing.T) *team {
 	u := createTeam(t)
 	u.addThumbnails()
 	push(t, "team/agent:1", containerdtest.Image{Entrypoint: []string{"/bin/agent"},
-		Files: map[string][]byte{"bin/agent": []byte(harness.ReadFile(t, harness.Binary))}})
+		Files: map[string][]byte{"bin/agent": []byte(harness.ReadFile(t, harness.Binary)),
+			"etc/ssl/certs/ca-certificates.crt": []byte(harness.ReadFile(t, os.Getenv("SHEAF_TEST_CLUSTER"), "cert.pem"))}})
 	harness.WriteFile(t, u.dir+"/project/sheaf-1-pods.yaml",
 		strings.ReplaceAll(harness.ReadFile(t, "../../packaging/kubernetes/pods.yaml"), "ghcr.io/sheaf-run/agent:VERSION", "team/agent:1"))
 	return u

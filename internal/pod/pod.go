@@ -16,6 +16,8 @@ const (
 	TokenFile = Root + "/token"
 	// ConfigFile is the client's configuration.
 	ConfigFile = Root + "/client.hcl"
+	// RootsDir has the root certificates that the launcher trusts.
+	RootsDir = Root + "/roots"
 	// StartedFile exists once Kubernetes has started all containers of the pod.
 	StartedFile = Root + "/started"
 	// StartedName follows `agent plugin` for the startup probe, which creates that file.

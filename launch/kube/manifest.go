@@ -20,8 +20,17 @@ const (
 	clientMemory, clientDisk sheaf.Size = 128 << 20, 256 << 20
 	// nobody is the user of the helpers, and of tasks whose own user the namespace does not admit.
 	nobody = 65534
-	// relayDeadline ends a relay that never gets the agent, in seconds. Once it has, it watches its launcher itself.
-	relayDeadline = 900
+	// noopKey is the key of [noopProgram] in the Secret that owns the pods.
+	noopKey = "noop"
+)
+
+// The names of Sheaf's own containers. A cluster may add others to any pod, in any position.
+const (
+	taskContainer  = launch.TaskContainer
+	fetchContainer = launch.FetchContainer
+	relayContainer = "relay"
+	// spareContainer is a probe's second one, with a user that is sure to work.
+	spareContainer = "spare"
 )
 
 type (
@@ -38,7 +47,7 @@ var (
 
 func randomName(prefix string) string { return prefix + "-" + strings.ToLower(rand.Text()[:6]) }
 
-// merge returns base with a patch. The first of a patch's containers means the task's.
+// merge returns base with a patch.
 func merge(base, patch object) object {
 	merged := maps.Clone(base)
 	for key, value := range patch {
@@ -49,10 +58,6 @@ func merge(base, patch object) object {
 			}
 		case list:
 			more, _ := value.(list)
-			if key == "containers" && len(more) > 0 {
-				first, _ := more[0].(object)
-				old, more = list{merge(old[0].(object), first)}, more[1:]
-			}
 			value = mergeLists(old, more)
 		}
 		merged[key] = value
@@ -95,9 +100,8 @@ func newContainer(name, image string, limits object, command ...string) object {
 func (t *template) newSmallContainer(name, image string, command ...string) object {
 	small := merge(newContainer(name, image, object{"cpu": "1", "memory": "128Mi"}, command...),
 		object{"resources": object{"requests": object{"cpu": "100m"}}})
-	spec, _ := t.patch["spec"].(object)
-	own, _ := spec["initContainers"].(list)
-	if i := indexOfEntry(own, object{"name": "agent"}); i >= 0 && own[i].(object)["resources"] != nil {
+	own, _ := t.patchSpec()["initContainers"].(list)
+	if i := indexOfEntry(own, object{"name": fetchContainer}); i >= 0 && own[i].(object)["resources"] != nil {
 		return merge(small, object{"resources": own[i].(object)["resources"]})
 	}
 	return small
@@ -120,12 +124,15 @@ func (t *template) newHelper(name, script string) object {
 	return merge(t.newSmallContainer(name, t.relayImage, "sh", "-ec", "cd "+pod.Root+"; "+script), object{"securityContext": t.helperUser})
 }
 
+const policyHint = "allow traffic between the pods of the namespace in its NetworkPolicy"
+
 // newFetcher returns the part of a pod that brings the agent, so that its image needs no shell. The helper then runs a script.
 func (t *template) newFetcher(script string, mounts ...any) object {
-	fetch := fmt.Sprintf(`timeout 120 wget -q -Y off -O agent http://%s/ ||
-{ echo "this pod cannot fetch the agent: allow traffic between the pods of the namespace in its NetworkPolicy"; exit 1; }
-echo "%x  agent" | sha256sum -c -s; chmod 555 agent; `, t.endpoints.agent, t.endpoints.agentSum)
-	helper := merge(t.newHelper("agent", fetch+script), object{"volumeMounts": mounts})
+	// The relay may not have the agent yet, and a NetworkPolicy may admit a new pod late.
+	fetch := fmt.Sprintf(`timeout %.0f sh -c 'until wget -q -Y off -O agent http://%s/ 2> /dev/null; do sleep 0.1; done' ||
+{ echo "this pod cannot fetch the agent: %s"; exit 1; }
+echo "%x  agent" | sha256sum -c -s; chmod 555 agent; `, transientTimeout.Seconds(), t.endpoints.agent, policyHint, t.endpoints.agentSum)
+	helper := merge(t.newHelper(fetchContainer, fetch+script), object{"volumeMounts": mounts})
 	return object{"spec": object{"initContainers": list{helper}, "nodeSelector": object{"kubernetes.io/arch": t.endpoints.arch}}}
 }
 
@@ -136,28 +143,54 @@ func newPodTemplate(group string, container object) object {
 		"containers":      list{container}, "volumes": list{object{"name": "sheaf", "emptyDir": object{}}}}}
 }
 
-// placement returns the part of the user's patch that the relay and the probes need too.
-func (t *template) placement() object {
-	own, _ := t.patch["spec"].(object)
-	spec := object{"terminationGracePeriodSeconds": 1}
-	for _, key := range []string{"nodeSelector", "tolerations", "imagePullSecrets", "serviceAccountName"} {
-		if own[key] != nil {
-			spec[key] = own[key]
+func (t *template) patchSpec() object {
+	spec, _ := t.patch["spec"].(object)
+	return spec
+}
+
+// pick returns some fields of an object, which may be missing or null.
+func pick(from any, keys ...string) object {
+	all, _ := from.(object)
+	picked := object{}
+	for _, key := range keys {
+		if all[key] != nil {
+			picked[key] = all[key]
 		}
 	}
-	return object{"spec": spec}
+	return picked
+}
+
+// userMetadata returns the user's labels and annotations. A policy may require them of any object.
+func (t *template) userMetadata() object {
+	return object{"metadata": pick(t.patch["metadata"], "labels", "annotations")}
+}
+
+// helperPatch returns the part of the user's patch that the relay and the probes need too. A pod affinity is not among them: it may keep
+// workers apart, or wait for pods that need the relay first.
+func (t *template) helperPatch() object {
+	spec := pick(t.patchSpec(), "nodeSelector", "tolerations", "imagePullSecrets", "serviceAccountName", "priorityClassName", "priority",
+		"preemptionPolicy")
+	if t.dropsTolerations {
+		delete(spec, "tolerations")
+	}
+	hasArch := object{"matchExpressions": list{object{"key": "kubernetes.io/arch", "operator": "In", "values": list{t.preferredArch()}}}}
+	preference := object{"preferredDuringSchedulingIgnoredDuringExecution": list{object{"weight": 100, "preference": hasArch}}}
+	spec["affinity"] = merge(object{"nodeAffinity": preference}, pick(t.patchSpec()["affinity"], "nodeAffinity"))
+	spec["terminationGracePeriodSeconds"] = 1
+	return merge(t.userMetadata(), object{"spec": spec})
 }
 
 // newRelayJob returns a Job that is deleted as soon as it ends.
 func (t *template) newRelayJob() object {
-	helper := t.newHelper("relay", "until [ -e agent ]; do sleep 0.1; done; exec "+pod.AgentFile+" plugin "+relay.Name)
-	return object{"apiVersion": "batch/v1", "kind": "Job", "metadata": object{"name": t.name}, "spec": object{"backoffLimit": 0,
-		"ttlSecondsAfterFinished": 0, "activeDeadlineSeconds": relayDeadline,
-		"template": merge(newPodTemplate(t.name, helper), t.placement())}}
+	helper := t.newHelper(relayContainer, "until [ -e agent ]; do sleep 0.05; done; exec "+pod.AgentFile+" plugin "+relay.Name)
+	return merge(object{"apiVersion": "batch/v1", "kind": "Job", "metadata": object{"name": t.name}, "spec": object{"backoffLimit": 0,
+		"ttlSecondsAfterFinished": 0, "activeDeadlineSeconds": int(relayLease.Seconds()),
+		"template": merge(newPodTemplate(t.name, helper), t.helperPatch())}}, t.userMetadata())
 }
 
-func newSecret(name string, owner list, data object) object {
-	return object{"apiVersion": "v1", "kind": "Secret", "metadata": object{"name": name, "ownerReferences": owner}, "stringData": data}
+func (t *template) newSecret(name string, owner list, data object) object {
+	secret := object{"apiVersion": "v1", "kind": "Secret", "metadata": object{"name": name, "ownerReferences": owner}, "stringData": data}
+	return merge(secret, t.userMetadata())
 }
 
 // newPod returns a pod whose one container has a user. pullSecret may be "".
@@ -173,20 +206,32 @@ func (t *template) newPod(name, group, pullSecret string, container, user object
 		"metadata": object{"name": name, "ownerReferences": t.owner}, "spec": spec})
 }
 
-// newProbe returns a pod that pulls an image, and runs none of its programs. With arguments it runs the agent.
-func (t *template) newProbe(name, image, pullSecret string, user object, agentArgs ...string) object {
-	container := merge(t.newSmallContainer("task", image, pod.AgentFile), object{"imagePullPolicy": "Always", "args": agentArgs})
-	probe := t.newPod(name, name, pullSecret, container, user)
-	if len(agentArgs) > 0 {
-		probe = merge(probe, t.newFetcher(":"))
-	}
-	return merge(probe, t.placement())
+// newProbe returns a pod that pulls an image, and runs none of its programs.
+func (t *template) newProbe(name, image, pullSecret string, user object) object {
+	const dir = "/.sheaf-probe"
+	container := merge(t.newSmallContainer(taskContainer, image, dir+"/"+noopKey),
+		object{"imagePullPolicy": "Always", "volumeMounts": list{object{"name": "sheaf-probe", "mountPath": dir}}})
+	volume := object{"name": "sheaf-probe", "secret": object{"secretName": t.ownerName(), "defaultMode": 0o555}}
+	return merge(merge(t.newPod(name, name, pullSecret, container, user), object{"spec": object{"volumes": list{volume}}}), t.helperPatch())
+}
+
+// withSpare adds a second container to a probe. If the kubelet rejects the image's user for the first one, no second pod is needed.
+func withSpare(probe, user object) object {
+	first := probe["spec"].(object)["containers"].(list)[0].(object)
+	return merge(probe, object{"spec": object{"containers": list{merge(first, object{"name": spareContainer, "securityContext": user})}}})
+}
+
+// newUserProbe returns a pod in which the agent looks up a user of the image.
+func (t *template) newUserProbe(name, image, pullSecret, user string) object {
+	container := t.newSmallContainer(taskContainer, image, pod.AgentFile, "plugin", pod.UserName, user)
+	return merge(merge(t.newPod(name, name, pullSecret, container, nobodyUser), t.newFetcher(":")), t.helperPatch())
 }
 
 // newWorker returns a pod for the tasks of a shape. Only the helper that brings the agent sees the Secret with the token.
 func (t *template) newWorker(s *shapeSetup) object {
 	name, settings := sheaf.WithRevision(randomName(t.workerGroup()), t.pool.Revision), t.newSettings(s)
-	script := fmt.Sprintf("umask 0; cat /join/token > %s; cat /join/config > %s; mkdir -p", pod.TokenFile, pod.ConfigFile)
+	script := fmt.Sprintf("umask 0; cat /join/token > %s; cat /join/config > %s; mkdir %[3]s; cat /join/roots > %[3]s/all.pem; mkdir -p %[3]s",
+		pod.TokenFile, pod.ConfigFile, pod.RootsDir)
 	mounts := list{object{"name": "sheaf-shm", "mountPath": "/dev/shm"}}
 	for i, m := range s.Shape.Mounts {
 		script += " " + pod.MountDir(i)
@@ -198,7 +243,7 @@ func (t *template) newWorker(s *shapeSetup) object {
 		args = append(args, "-user-sources")
 	}
 	encoded, _ := json.Marshal(settings) // it has only plain values
-	task := merge(newContainer("task", s.image.Pinned, podLimits(settings.Shape), pod.AgentFile, "pool", "join"), object{
+	task := merge(newContainer(taskContainer, s.image.Pinned, podLimits(settings.Shape), pod.AgentFile, "pool", "join"), object{
 		"volumeMounts": mounts, "args": args, "securityContext": object{"readOnlyRootFilesystem": !s.Shape.WritableRoot},
 		"startupProbe": object{"exec": object{"command": list{pod.AgentFile, "plugin", pod.StartedName}},
 			"periodSeconds": 1, "timeoutSeconds": 60},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"runtime"
 
@@ -14,23 +15,25 @@ import (
 
 // ownPod is the gateway of a launcher that runs in the namespace of its workers. They reach it without a relay.
 type ownPod struct {
-	namespace
+	*session
 	address    string
 	agent, rpc net.Listener
 }
 
 func (o *ownPod) open(ctx context.Context, _ *template) (list, error) {
 	name, _ := os.Hostname() // then no pod is found
-	pods, err := listItems[podStatus](ctx, o, "pods", "", "metadata.name="+name)
-	if err != nil {
+	var own podStatus
+	switch err := o.retry(ctx, func() error { return o.get(ctx, "pods", name, &own) }); {
+	case statusOf(err).Code == http.StatusNotFound:
+		return nil, fmt.Errorf("find the launcher's own pod: none is called %q\nremove hostname and hostNetwork from it", name)
+	case err != nil:
 		return nil, fmt.Errorf("find the launcher's own pod: %w", err)
 	}
-	if len(pods) == 0 {
-		return nil, fmt.Errorf("find the launcher's own pod: none is called %q\nremove hostname and hostNetwork from it", name)
-	}
-	o.address = pods[0].Status.PodIP
-	return ownerReference("v1", "Pod", pods[0].Metadata), nil
+	o.address = own.Status.PodIP
+	return ownerReference("v1", "Pod", own.Metadata), nil
 }
+
+func (*ownPod) isSending() bool { return false }
 
 func (o *ownPod) start(context.Context) (e endpoints, err error) {
 	if o.address == "" {

@@ -26,6 +26,7 @@ func (w *workers) observePods(ctx context.Context, pods []podStatus) {
 		}
 	}
 	maps.DeleteFunc(w.joined, func(name string, _ time.Time) bool { return !isListed[name] })
+	maps.DeleteFunc(w.blocked, func(name string, _ time.Time) bool { return !isListed[name] })
 	maps.DeleteFunc(w.ended, func(name string, _ bool) bool { return !isListed[name] })
 	w.pods = slices.DeleteFunc(slices.Clone(pods), func(p podStatus) bool { return p.hasEnded() || p.isOverdue() })
 	w.isListStale = false
@@ -39,9 +40,11 @@ func (w *workers) observePods(ctx context.Context, pods []podStatus) {
 			w.handleEnd(ctx, p)
 		case !p.isLeaving() && !seen.IsZero() && now.Sub(seen) > deadPodDelay:
 			ended = append(ended, p.name())
-		case p.obstacle() != "" && !p.isLeaving() && now.Sub(p.Metadata.CreationTimestamp) > obstacleTimeout:
+		case p.obstacle() != "" && !p.isLeaving() && w.hasWaitedInVain(ctx, p):
 			ended = append(ended, p.name())
 			w.countFailure(p.shape(), errors.New("a pod cannot start: "+p.obstacle()))
+		case p.isFetching(fetchDelay) && !w.gateway.isSending():
+			w.sayWaiting("it has not fetched the agent yet; if that lasts, " + policyHint)
 		case p.isPending():
 			w.sayWaiting(p.waitsFor())
 		}
@@ -53,6 +56,15 @@ func (w *workers) observePods(ctx context.Context, pods []podStatus) {
 	if len(ended) > 0 {
 		_ = w.remove(ctx, "pods", ended...) // the next list has them again
 	}
+}
+
+// hasWaitedInVain reports whether Kubernetes has had enough time to overcome a pod's obstacle.
+func (w *workers) hasWaitedInVain(ctx context.Context, p podStatus) bool {
+	if w.blocked[p.name()].IsZero() {
+		w.blocked[p.name()] = time.Now()
+	}
+	waited := time.Since(w.blocked[p.name()])
+	return waited > transientTimeout || waited > obstacleTimeout && !w.waitsForRegistry(ctx, p)
 }
 
 func (w *workers) reportEnded(ctx context.Context, ended sheaf.EndedLaunch) {
@@ -73,6 +85,7 @@ func (w *workers) handleEnd(ctx context.Context, p podStatus) {
 	failure := cmp.Or(w.lastWarning(ctx, p.name(), "reason=Evicted"), p.failure())
 	switch s := w.shapes[p.shape()]; {
 	case failure == "", isBlamed, p.isLeaving(), s == nil: // a failed task says more
+	case w.gateway.isSending(): // the pod has given up waiting for a slow upload
 	case strings.Contains(failure, "ephemeral"), p.Status.Reason == "DeadlineExceeded":
 		s.evictions++
 		if s.evictions >= maxFailures {

@@ -4,16 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
-
-	"github.com/klauspost/compress/gzip"
 
 	"github.com/sheaf-run/agent/internal/pod"
 	"github.com/sheaf-run/agent/internal/pod/relay"
@@ -24,42 +22,68 @@ import (
 const (
 	// uploadTimeout bounds one attempt at sending the agent, at 100 kB/s. uploadAttempts ride out a cut connection.
 	uploadTimeout, uploadAttempts = 10 * time.Minute, 3
-	// quietFailures is how many attempts to connect may fail in a row before the user learns of it.
-	quietFailures = 3
+	// relayLease is how long the relay's Job lasts unless this process extends it. The relay ends sooner without its launcher, but a Job
+	// also waits for a sidecar.
+	relayLease = 15 * time.Minute
 )
 
 var errRelayLost = errors.New("the relay's pod is lost")
 
 // relayJob is the gateway of a launcher outside of Kubernetes: the Job of package relay.
 type relayJob struct {
-	kubectl
-	session *session
+	*session
+	executor executor
 
-	deleteJob func() error // open sets it
-	pod       string       // start does
+	endWatchdog func(isNeeded bool) error // open sets it
+	stopLease   func()
+	pod         string // start does
+	agent       *launch.Binary
+	hasAgent    atomic.Bool
 }
 
 func (r *relayJob) open(ctx context.Context, t *template) (owner list, err error) {
-	r.deleteJob, err = launch.StartWatchdog(`kubectl "$@"`,
-		append(slices.Clone(r.args), "delete", "job", r.session.name, "--wait=false", "--ignore-not-found", "--request-timeout=10s")...)
+	r.endWatchdog, err = launch.StartOptionalWatchdog(`kubectl "$@"`,
+		append(slices.Clone(r.proxy.options), "delete", "job", r.name, "--wait=false", "--ignore-not-found", "--request-timeout=10s")...)
 	if err != nil {
 		return nil, err
 	}
-	if owner, err = r.session.createOwner(ctx, t.newRelayJob()); err != nil {
+	if len(r.Binaries) > 0 {
+		go func() { _, _ = r.Binaries[0].Packed() }() // while the pod starts; start reports an error
+	}
+	if owner, err = r.createObject(ctx, t.newRelayJob()); err != nil {
 		return nil, fmt.Errorf("create a Job: %w", err)
 	}
+	ctx, r.stopLease = context.WithCancel(context.WithoutCancel(ctx))
+	go r.extendLease(ctx)
 	return owner, nil
 }
 
-func (r *relayJob) close() {
-	if r.deleteJob != nil {
-		_ = r.deleteJob() // the relay ends by itself too
+func (r *relayJob) extendLease(ctx context.Context) {
+	for began := time.Now(); wait.Sleep(ctx, relayLease/3) == nil; {
+		err := r.retry(ctx, func() error {
+			patch := object{"spec": object{"activeDeadlineSeconds": int((time.Since(began) + relayLease).Seconds())}}
+			return r.call(ctx, http.MethodPatch, "jobs/"+r.name, nil, patch, nil)
+		})
+		if err != nil && ctx.Err() == nil {
+			r.Say("extend the deadline of the relay's Job: " + err.Error())
+		}
 	}
 }
 
-// start waits for the relay's pod, and sends it the agent.
+func (r *relayJob) close() {
+	if r.stopLease != nil {
+		r.stopLease()
+	}
+	if r.endWatchdog != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
+		defer cancel()
+		_ = r.endWatchdog(r.remove(ctx, "jobs", r.name) != nil) // the relay ends by itself too
+	}
+}
+
+// start waits for the relay's pod. The workers may start before it has the agent: they retry their download.
 func (r *relayJob) start(ctx context.Context) (e endpoints, _ error) {
-	p, err := r.session.awaitPod(ctx, r.session.name, func(p podStatus) bool { return !p.isPending() })
+	p, err := r.awaitPod(ctx, r.name, func(p podStatus) bool { return p.hasEnded() || !p.isPending() && p.Status.PodIP != "" })
 	if err == nil && p.hasEnded() {
 		err = errors.New(p.failure())
 	}
@@ -69,74 +93,74 @@ func (r *relayJob) start(ctx context.Context) (e endpoints, _ error) {
 	}
 	r.pod = p.name()
 	e.agent, e.rpc = net.JoinHostPort(p.Status.PodIP, relay.AgentPort), net.JoinHostPort(p.Status.PodIP, relay.RPCPort)
-	for range uploadAttempts {
-		if err = r.sendAgent(ctx, &e); err == nil || ctx.Err() != nil {
-			break
-		}
-	}
+	out, err := r.runInRelay(ctx, callTimeout, nil, "uname -m")
 	if err != nil {
-		return e, fmt.Errorf("send the agent to the relay: %w", err)
+		return e, fmt.Errorf("run a command in the relay: %w", err)
 	}
-	_, err = r.call(ctx, nil, "patch", "job", r.session.name, "-p", `{"spec":{"activeDeadlineSeconds":null}}`)
+	machine := strings.TrimSpace(string(out))
+	e.arch = archOf(machine)
+	if r.agent, err = launch.AgentFor(r.Binaries, machine); err != nil {
+		return e, err
+	}
+	e.agentSum, err = r.agent.SHA256()
 	return e, err
 }
 
-// sendAgent also describes that agent in e.
-func (r *relayJob) sendAgent(ctx context.Context, e *endpoints) error {
-	out, err := r.call(ctx, nil, "exec", r.pod, "--", "uname", "-m")
-	if err != nil {
-		return err
-	}
-	machine := strings.TrimSpace(string(out))
-	e.arch = cmp.Or(map[string]string{"x86_64": "amd64", "aarch64": "arm64"}[machine], machine)
-	agent, err := launch.AgentFor(r.session.Binaries, machine)
-	if err != nil {
-		return err
-	}
-	var packed bytes.Buffer
-	zip, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed) // the level is valid
-	sum := sha256.New()
-	_, err = io.Copy(io.MultiWriter(zip, sum), agent)
-	if err = errors.Join(err, zip.Close()); err != nil {
-		return err
-	}
-	e.agentSum = sum.Sum(nil)
-	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
-	defer cancel()
-	_, err = r.run(ctx, &packed, "exec", "-i", r.pod, "--", "sh", "-ec", "cd "+pod.Root+"; gunzip > $$; chmod 555 $$; mv $$ agent")
-	return err
+// archOf returns Kubernetes' name for what `uname -m` prints.
+func archOf(machine string) string {
+	return cmp.Or(map[string]string{"x86_64": "amd64", "aarch64": "arm64"}[machine], machine)
 }
 
-// execPipe is the input and output of a process, which closing it kills.
-type execPipe struct {
-	io.Reader
-	io.Writer
-	kill func()
+// runInRelay runs a script that may be repeated.
+func (r *relayJob) runInRelay(ctx context.Context, timeout time.Duration, input []byte, script string) (out []byte, err error) {
+	for range uploadAttempts {
+		err = r.retry(ctx, func() error {
+			attempt, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			if out, err = r.executor.run(attempt, r.pod, bytes.NewReader(input), "sh", "-ec", script); err != nil && r.isLost(ctx) {
+				return errRelayLost
+			}
+			return err
+		})
+		if err == nil || ctx.Err() != nil || isTransient(err) || errors.Is(err, errRelayLost) {
+			break
+		}
+	}
+	return out, err
 }
 
-func (p execPipe) Close() error {
-	p.kill()
+func (r *relayJob) isSending() bool { return !r.hasAgent.Load() }
+
+func (r *relayJob) sendAgent(ctx context.Context) error {
+	packed, err := r.agent.Packed()
+	if err == nil {
+		_, err = r.runInRelay(ctx, uploadTimeout, packed,
+			fmt.Sprintf("cd %s; head -c %d | gunzip > $$; chmod 555 $$; mv $$ agent", pod.Root, len(packed)))
+	}
+	if err != nil {
+		return fmt.Errorf("send the agent to the relay: %w", err)
+	}
+	r.hasAgent.Store(true)
 	return nil
 }
 
-// forward keeps one `kubectl exec` running for all pods, until ctx is done or the relay is lost.
+// forward sends the agent, and then keeps one pipe open for all pods, until ctx is done or the relay is lost.
 func (r *relayJob) forward(ctx context.Context, dial func() (net.Conn, error)) error {
+	if err := r.sendAgent(ctx); err != nil {
+		return err
+	}
 	for failures := 0; ; failures++ {
-		attempt, kill := context.WithCancel(ctx)
-		var stderr bytes.Buffer
-		cmd := r.command(attempt, "exec", "-i", r.pod, "--", pod.AgentFile, "plugin", relay.PipeName)
-		cmd.Stderr = &stderr
-		in, inErr := cmd.StdinPipe()
-		out, outErr := cmd.StdoutPipe()
-		if errors.Join(inErr, outErr) == nil && cmd.Start() == nil && relay.Forward(execPipe{out, in, kill}, dial) {
-			failures = 0
+		pipe, err := r.executor.start(ctx, r.pod, pod.AgentFile, "plugin", relay.PipeName)
+		if err == nil {
+			if err = relay.Forward(pipe, dial); err == nil {
+				failures = 0
+			}
+			_ = pipe.Close() // Forward has usually done so
 		}
-		kill()
-		_ = cmd.Wait() // stderr has the reason
 		if failures > 0 && r.isLost(ctx) {
 			return errRelayLost
 		} else if failures == quietFailures && ctx.Err() == nil {
-			r.session.Say("waiting for the connection to Kubernetes: " + lastLine(stderr.Bytes()))
+			r.Say("waiting for the connection to Kubernetes: " + err.Error())
 		}
 		if err := wait.Sleep(ctx, wait.Backoff(50*time.Millisecond, 2*time.Second, failures)); err != nil {
 			return err
@@ -146,6 +170,6 @@ func (r *relayJob) forward(ctx context.Context, dial func() (net.Conn, error)) e
 
 // isLost reports whether Kubernetes says that the relay's pod is gone, or on a node that is.
 func (r *relayJob) isLost(ctx context.Context) bool {
-	pods, err := r.session.listPods(ctx, r.session.name)
-	return err == nil && (len(pods) == 0 || pods[0].hasEnded() || pods[0].isLeaving() || pods[0].isUnready())
+	pods, err := r.listPods(ctx, r.name)
+	return err == nil && (len(pods) == 0 || pods[0].hasEnded() || pods[0].isLeaving() || pods[0].hasLostNode())
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,6 +23,8 @@ type gateway interface {
 	// open returns a reference to an object that ends with the launcher.
 	open(context.Context, *template) (owner list, _ error)
 	start(context.Context) (endpoints, error)
+	// isSending reports whether the workers must still wait for the agent.
+	isSending() bool
 	// forward returns when ctx is done, or the gateway is lost.
 	forward(ctx context.Context, dial func() (net.Conn, error)) error
 	close()
@@ -36,26 +40,34 @@ type endpoints struct {
 // session is the life of one gateway, with all that it owns.
 type session struct {
 	*Supplier
-	namespace
+	*client
 	gateway gateway
 	name    string // begins the names of all objects
 	first   sheaf.PoolStatus
 
-	helperUser object
-	owner      list // a Secret, because a Job would disown pods that it has not created
+	helperRules
+	owner list // a Secret, because a Job would disown pods that it has not created
 
 	started   chan struct{} // closed once endpoints is set
 	endpoints endpoints
 }
 
-func newSession(supplier *Supplier, t transport, pool sheaf.PoolStatus) *session {
-	s := &session{Supplier: supplier, namespace: namespace{t}, name: randomName("sheaf"), first: pool, started: make(chan struct{})}
-	if k, ok := t.(kubectl); ok {
-		s.gateway = &relayJob{kubectl: k, session: s}
+func newSession(supplier *Supplier, c *client, pool sheaf.PoolStatus) *session {
+	s := &session{Supplier: supplier, client: c, name: randomName("sheaf"), first: pool, started: make(chan struct{})}
+	if c.proxy != nil {
+		s.gateway = &relayJob{session: s, executor: executor{client: c}}
 	} else {
-		s.gateway = &ownPod{namespace: s.namespace}
+		s.gateway = &ownPod{session: s}
 	}
 	return s
+}
+
+// preferredArch returns the architecture of the first agent, which is this machine's unless the user has named another.
+func (s *session) preferredArch() string {
+	if len(s.Binaries) == 0 {
+		return runtime.GOARCH
+	}
+	return archOf(s.Binaries[0].Machine())
 }
 
 // workerGroup returns the label of the workers.
@@ -103,20 +115,20 @@ func (s *session) open(ctx context.Context) (*template, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.helperUser = nobodyUser
-	if s.assignsUsers(ctx, t.newProbe(s.name, t.relayImage, "", nonRootUser)) {
-		s.helperUser = nonRootUser
+	if s.helperRules, err = t.findHelperRules(ctx); err != nil {
+		return nil, fmt.Errorf("create a pod: %w", err)
 	}
 	parent, err := s.gateway.open(ctx, t)
 	if err != nil {
 		return nil, err
 	}
 	if s.Command == nil { // an earlier launcher of the pool may have left pods, which no longer reach a server
-		if err := s.remove(ctx, "secrets", s.ownerName()); err != nil {
+		if err := s.retry(ctx, func() error { return s.remove(ctx, "secrets", s.ownerName()) }); err != nil {
 			return nil, fmt.Errorf("delete the pods of an earlier launcher: %w", err)
 		}
 	}
-	if s.owner, err = s.createOwner(ctx, newSecret(s.ownerName(), parent, nil)); err != nil {
+	owner := merge(t.newSecret(s.ownerName(), parent, nil), object{"data": object{noopKey: noopProgram(s.preferredArch())}})
+	if s.owner, err = s.createObject(ctx, owner); err != nil {
 		return nil, fmt.Errorf("create a Secret: %w", err)
 	}
 	return t, nil
@@ -167,10 +179,16 @@ func (s *session) supplyWorkers(ctx context.Context, t *template) (err error) {
 	return newWorkers(t).supply(ctx)
 }
 
-// awaitLeave has the workers leave in order, so that their tasks save their checkpoints.
+// awaitLeave has the workers leave in order, so that their tasks save their checkpoints. The idle workers of a command have nothing to save,
+// and their cluster ends with it.
 func (s *session) awaitLeave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.LeaveTimeout)
 	defer cancel()
+	pool, err := s.readPool(ctx)
+	isIdle := err == nil && !slices.ContainsFunc(pool.Nodes, func(n sheaf.PoolMember) bool { return n.IsBusy })
+	if s.Command != nil && isIdle && s.killPods(ctx, s.workerGroup()) == nil {
+		return
+	}
 	for err := s.remove(ctx, "secrets", s.ownerName()); err == nil; err = wait.Sleep(ctx, pollInterval) {
 		if pool, err := s.readPool(ctx); err != nil || len(pool.Nodes) == 0 {
 			return

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/launch"
 	"github.com/sheaf-run/agent/sheaf"
@@ -74,7 +76,11 @@ func (s *shapeSetup) run(ctx context.Context, t *template) error {
 		return err
 	}
 	if s.Shape.NeedsEntrypoint {
-		config, err := readImageConfig(ctx, s.image.Pinned, t.endpoints.arch, login)
+		var config v1.Config
+		err := t.retry(ctx, func() (err error) {
+			config, err = readImageConfig(ctx, s.image.Pinned, t.endpoints.arch, login)
+			return err
+		})
 		if err != nil {
 			return obstacleError{fmt.Errorf("image %s: only its registry knows its entrypoint: %w\n"+
 				"set entrypoint in the task's config, or log in to that registry", s.Shape.Image, err)}
@@ -116,9 +122,9 @@ func (s *shapeSetup) storeLogin(ctx context.Context, t *template) (string, error
 	if s.Shape.PullSecret == "" {
 		return "", nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	bounded, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	secret, err := t.Client.PullSecret(ctx, t.Pool, s.Shape.Key())
+	secret, err := t.Client.PullSecret(bounded, t.Pool, s.Shape.Key())
 	if err != nil {
 		return "", err
 	}
@@ -127,26 +133,26 @@ func (s *shapeSetup) storeLogin(ctx context.Context, t *template) (string, error
 		return "", err
 	}
 	s.pullSecret = t.name + "-pull-" + s.id
-	x := newSecret(s.pullSecret, t.owner, object{".dockerconfigjson": login})
+	x := t.newSecret(s.pullSecret, t.owner, object{".dockerconfigjson": login})
 	x["type"] = "kubernetes.io/dockerconfigjson"
-	return login, t.putSecret(ctx, s.pullSecret, x)
+	return login, t.putSecret(ctx, x)
 }
 
 // storeToken creates a token that admits only pods of this shape.
 func (s *shapeSetup) storeToken(ctx context.Context, t *template) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	if err := t.findServers(ctx, t.pool); err != nil {
 		return err
 	}
-	token, err := t.Client.CreateJoinToken(ctx, api.JoinTokenRequest{Pool: t.Pool, Namespaces: []string{s.Shape.Namespace},
+	bounded, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	token, err := t.Client.CreateJoinToken(bounded, api.JoinTokenRequest{Pool: t.Pool, Namespaces: []string{s.Shape.Namespace},
 		Shape: s.Shape.Key(), TTL: sheaf.Duration(tokenTTL), Servers: []string{t.endpoints.rpc}})
 	if err != nil {
 		return fmt.Errorf("create a join token: %w", err)
 	}
 	s.tokenID, s.joinSecret = token.ID, t.name+"-join-"+s.id
-	data := object{"token": token.Token, "config": launch.NodeFor(t.pool, nil).Config}
-	if err := t.putSecret(ctx, s.joinSecret, newSecret(s.joinSecret, t.owner, data)); err != nil {
+	data := object{"token": token.Token, "config": launch.NodeFor(t.pool, nil).Config, "roots": trustedRoots()}
+	if err := t.putSecret(ctx, t.newSecret(s.joinSecret, t.owner, data)); err != nil {
 		return fmt.Errorf("create a Secret: %w", err)
 	}
 	return nil

@@ -22,6 +22,7 @@ type shapeState struct {
 	isPinned            bool        // its runs have a digest
 	failures, evictions int
 	notBefore           time.Time // of the next setup or pod
+	refusedSince        time.Time // while creating its pods fails with transient errors
 	verdict             error     // why its runs must fail
 }
 

@@ -41,6 +41,7 @@ type Supplier struct {
 	reasons   waitReasons
 	dialer    atomic.Pointer[tunnel.Dialer]
 	hasOpened bool // a gateway has worked
+	mustPoll  bool // the servers are of 0.8.0
 }
 
 // Command has the settings of a cluster that lasts for one command. Each tag is resolved once, and a shape whose pods cannot work ends the
@@ -62,12 +63,15 @@ func (s *Supplier) Run(ctx context.Context) error {
 	if err := s.findServers(ctx, pool); err != nil {
 		return err
 	}
-	t, err := s.connect(ctx, pool.Launcher.Kubectl)
+	c, err := s.connect(ctx, pool.Launcher.Kubectl)
 	if err != nil {
 		return err
 	}
+	if c.proxy != nil {
+		defer c.proxy.close()
+	}
 	for {
-		err := newSession(s, t, pool).run(ctx)
+		err := newSession(s, c, pool).run(ctx)
 		switch {
 		case ctx.Err() != nil || isFinal(err):
 			return err
@@ -84,14 +88,6 @@ func (s *Supplier) Run(ctx context.Context) error {
 	}
 }
 
-// connect uses the service account of a standing launcher's pod, unless the pool has options for kubectl.
-func (s *Supplier) connect(ctx context.Context, options []string) (transport, error) {
-	if account := findServiceAccount(); account != nil && s.Command == nil && len(options) == 0 {
-		return account, nil
-	}
-	return newKubectl(ctx, options)
-}
-
 var errOtherLauncher = errors.New("the pool has another launcher now, or other options for kubectl\nstart this command again")
 
 func (s *Supplier) readPool(ctx context.Context) (sheaf.PoolStatus, error) {
@@ -100,6 +96,20 @@ func (s *Supplier) readPool(ctx context.Context) (sheaf.PoolStatus, error) {
 	pool, err := s.Client.Pool(ctx, s.Pool)
 	if err == nil && !pool.HasPods() {
 		err = errOtherLauncher
+	}
+	return pool, err
+}
+
+// awaitDemand is readPool, but the server holds its reply for a while if the pool has no demand.
+func (s *Supplier) awaitDemand(ctx context.Context, limit time.Duration) (sheaf.PoolStatus, error) {
+	if limit < pollInterval || s.mustPoll {
+		return s.readPool(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit+callTimeout)
+	defer cancel()
+	pool, err := s.Client.AwaitDemand(ctx, s.Pool, limit)
+	if s.mustPoll = sheaf.ClassOf(err) == sheaf.Invalid; s.mustPoll || err == nil && !pool.HasPods() {
+		return s.readPool(ctx)
 	}
 	return pool, err
 }

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// pollInterval is how often the demand is read.
-	pollInterval = 100 * time.Millisecond
+	// pollInterval is how often the demand is read while there is some. Without any, a read blocks for up to maxIdleRead.
+	pollInterval, maxIdleRead = 100 * time.Millisecond, 20 * time.Second
 	// Pods are listed soon after a change, and then less and less often.
 	minListInterval, maxListInterval = time.Second, 5 * time.Second
-	// maxBatch is how many pods one call creates.
+	// maxBatch is how many pods are created between two lists.
 	maxBatch = 10
 	// reportInterval is how often an unchanged report is repeated, and maxMessage bounds its text.
 	reportInterval, maxMessage = 30 * time.Second, 1000
@@ -24,6 +24,8 @@ const (
 	deadPodDelay = 30 * time.Second
 	// obstacleTimeout is how long Kubernetes may retry a container that it cannot create.
 	obstacleTimeout = time.Minute
+	// fetchDelay is how long a pod may try to download the agent until the user learns of it.
+	fetchDelay = 30 * time.Second
 	// eventsDelay is how long a pod may be pending without a reason until its events are read.
 	eventsDelay = 10 * time.Second
 )
@@ -34,6 +36,7 @@ type workers struct {
 	shapes    map[string]*shapeState // by shapeID
 	pods      []podStatus            // that had not ended at the last list
 	joined    map[string]time.Time   // when the node of each pod was last seen
+	blocked   map[string]time.Time   // since when a container of each pod cannot be created
 	ended     map[string]bool        // the pods whose end was handled
 	draining  map[string]bool        // those that take no further work
 
@@ -44,7 +47,7 @@ type workers struct {
 
 func newWorkers(t *template) *workers {
 	return &workers{template: t, shapes: map[string]*shapeState{}, joined: map[string]time.Time{}, ended: map[string]bool{},
-		draining: map[string]bool{}}
+		draining: map[string]bool{}, blocked: map[string]time.Time{}}
 }
 
 // supply returns when ctx is done, or the pods cannot work.
@@ -52,7 +55,7 @@ func (w *workers) supply(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx) // for the setups
 	defer cancel()
 	for wait.Sleep(ctx, pollInterval) == nil {
-		pool, err := w.readPool(ctx)
+		pool, err := w.awaitDemand(ctx, w.idleTime())
 		if err != nil && !isFinal(err) {
 			w.bearOutage(ctx, err)
 			continue
@@ -65,6 +68,17 @@ func (w *workers) supply(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// idleTime returns how long there is nothing to do, unless a demand arises.
+func (w *workers) idleTime() time.Duration {
+	switch {
+	case len(w.shapes) > 0 && len(w.pods) == 0 || w.isListStale || w.reported.IsZero():
+		return 0
+	case len(w.pods) > 0:
+		return time.Until(w.nextList)
+	}
+	return maxIdleRead
 }
 
 // bearOutage waits after an error of the servers. It says nothing about the pods.
@@ -165,15 +179,25 @@ func (w *workers) reconcile(ctx context.Context) {
 
 func (w *workers) createPods(ctx context.Context, id string, count int) {
 	s := w.shapes[id]
-	var pods []object
-	for range count {
-		pods = append(pods, w.newWorker(s.setup))
+	var err error
+	for ; count > 0 && err == nil; count-- {
+		err = w.create(ctx, w.newWorker(s.setup), nil)
 	}
-	switch _, err := w.create(ctx, false, pods...); {
+	if !isTransient(err) {
+		s.refusedSince = time.Time{}
+	}
+	switch {
 	case err == nil || ctx.Err() != nil:
 	case isOverQuota(err):
 		s.notBefore = time.Now().Add(retryDelay)
 		w.sayWaiting(err.Error())
+	case isTransient(err) && s.refusedSince.IsZero():
+		s.refusedSince = time.Now()
+	case isTransient(err) && time.Since(s.refusedSince) < transientTimeout: // other shapes do not wait for it
+		s.notBefore = time.Now().Add(min(time.Since(s.refusedSince), retryDelay))
+		if time.Since(s.refusedSince) > time.Second {
+			w.sayWaiting(err.Error())
+		}
 	default:
 		w.countFailure(id, fmt.Errorf("create a pod: %w", err))
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	"mvdan.cc/sh/v3/shell"
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/localagent"
@@ -74,7 +75,11 @@ func (f *flags) newTarget(env target.Env, settings target.Settings, _ string) (_
 	if err := check(settings); err != nil {
 		return nil, err
 	}
-	launcher := &sheaf.PoolLauncher{Kind: sheaf.LauncherKubernetes, Config: clientConfig, Kubectl: strings.Fields(f.kubectl),
+	options, err := shell.Fields(f.kubectl, nil)
+	if err != nil {
+		return nil, exit.Usagef("-kubectl %q: %v\nquote its words as in a shell", f.kubectl, err)
+	}
+	launcher := &sheaf.PoolLauncher{Kind: sheaf.LauncherKubernetes, Config: clientConfig, Kubectl: options,
 		RelayImage: f.relayImage, OpenNetwork: true}
 	if launcher.Pod, err = readPatch(f.podFile); err != nil {
 		return nil, exit.Usagef("-pod %q: %v", f.podFile, err)

@@ -89,7 +89,9 @@ func expressRegion(bucket string) (string, error) {
 // connect creates the client for a bucket. It sends no request.
 func connect(b Bucket, bucket string) (*Client, error) {
 	if b.asUser {
+		isInPod := b.IsInPod
 		b = userSettings(Location{Scheme: b.Scheme(), Bucket: bucket}, b.Throttle)
+		b.IsInPod = isInPod
 	}
 	if b.invalid != nil {
 		return nil, b.invalid

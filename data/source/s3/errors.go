@@ -55,10 +55,28 @@ func (c *Client) WrapError(field, step, permission string, err error) *sheaf.Err
 	case c.config.user:
 		e.Hint = cmp.Or(c.userHint(err), e.Hint)
 	}
+	if c.config.IsInPod {
+		c.addPodHint(e, r)
+	}
 	if areKeysRejected {
 		return e.WithCause(rejectedKeys{err})
 	}
 	return e
+}
+
+// addPodHint explains an error that a pod gets without the user's own settings. It goes into the message, because a partition's failure
+// shows no hint.
+func (c *Client) addPodHint(e *sheaf.Error, r minio.ErrorResponse) {
+	const where = "with -pod, or with pod in a pool"
+	switch {
+	case c.config.IsGoogle && (e.Class == sheaf.Denied || r.StatusCode == 0):
+		e.Hint = "pods do not get your login: for Workload Identity, set SHEAF_INSTANCE_ROLE=1 and a service account " + where
+	case e.Class == sheaf.Denied, r.Code == minio.NoSuchBucket, r.StatusCode == 0 && c.config.Endpoint == "":
+		e.Hint = "pods do not get your credentials or AWS_ENDPOINT_URL: set them " + where
+	default:
+		return
+	}
+	e.Msg, e.Hint = e.Msg+" ("+e.Hint+")", ""
 }
 
 // rejectedKeys marks an error as [source.ErrCredentials].

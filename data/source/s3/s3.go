@@ -44,6 +44,7 @@ type Bucket struct {
 	Transport   http.RoundTripper        // nil uses the library's default
 	Throttle    *httpio.Throttle         // tracks rate-limited services; nil retries without it
 	Writable    bool                     // runs may publish results there
+	IsInPod     bool                     // the user cannot set variables or log in here, except with -pod
 
 	Namespaces sheaf.NamespacePatterns // only advertised: the caller selects the buckets of a namespace
 

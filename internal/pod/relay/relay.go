@@ -1,5 +1,5 @@
 // Package relay is the one pod through which all others get the agent, and reach a server outside of Kubernetes. Their TLS passes through
-// it and through one `kubectl exec`, which may be replaced at any time.
+// it and through one exec of the API server, which may be replaced at any time.
 package relay
 
 import (
@@ -102,15 +102,15 @@ func PipeMain() int {
 	return 0
 }
 
-// Forward connects the pods behind a pipe to a server, until the pipe ends. It reports whether the relay has ever answered.
-func Forward(pipe io.ReadWriteCloser, dial func() (net.Conn, error)) bool {
+// Forward connects the pods behind a pipe to a server, until the pipe ends. It fails if the relay has never answered.
+func Forward(pipe io.ReadWriteCloser, dial func() (net.Conn, error)) error {
 	s := newSession(pipe, yamux.Server)
 	defer s.Close()
 	if _, err := s.Ping(); err != nil {
-		return false
+		return fmt.Errorf("the relay does not answer: %w", err)
 	}
 	ServeRPC(s, dial)
-	return true
+	return nil
 }
 
 // ServeRPC joins each connection of a listener to a new one, until the listener is closed.

@@ -1,0 +1,105 @@
+package kube
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/sheaf-run/agent/launch"
+)
+
+// maxSocketDir leaves room for a socket's name within the 104 bytes that every system allows.
+const maxSocketDir = 70
+
+// proxy sends requests through one `kubectl proxy`. kubectl knows how to log in to every cloud, and this way it does so once. Whoever
+// reaches the proxy acts as the user, so it listens on a Unix socket in a private directory.
+type proxy struct {
+	options []string // of kubectl
+	say     func(string)
+
+	mu      sync.Mutex
+	current *proxyProcess
+}
+
+type proxyProcess struct {
+	*launch.Daemon
+	transport *http.Transport
+	dir       string
+	endGuard  func(isNeeded bool) error
+}
+
+// start returns the running process. It replaces one that has exited.
+func (p *proxy) start(ctx context.Context) (*proxyProcess, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.current != nil && !p.current.HasExited() {
+		return p.current, nil
+	}
+	p.current.stop()
+	p.current = nil
+	parent := os.TempDir()
+	if len(parent) > maxSocketDir {
+		parent = "/tmp"
+	}
+	dir, err := os.MkdirTemp(parent, "sheaf-kubectl-")
+	if err != nil {
+		return nil, fmt.Errorf("start kubectl: %w", err)
+	}
+	socket := filepath.Join(dir, "api")
+	cmd := exec.Command("kubectl", slices.Concat(p.options, []string{"proxy", "--unix-socket=" + socket, "--reject-paths=^$"})...)
+	// kubectl would need 45 s to notice a connection that a load balancer has dropped, and pods wait no longer for their server.
+	cmd.Env = []string{"HTTP2_READ_IDLE_TIMEOUT_SECONDS=5", "HTTP2_PING_TIMEOUT_SECONDS=10"}
+	process := &proxyProcess{dir: dir, transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}}}
+	if process.Daemon, err = launch.StartDaemon(ctx, cmd, p.say); err == nil {
+		process.endGuard, err = launch.StartOptionalWatchdog(`kill -- "-$1"; rm -rf "$2"`, strconv.Itoa(process.PID()), dir)
+	}
+	if err != nil {
+		process.stop()
+		return nil, fmt.Errorf("start kubectl: %w", err)
+	}
+	p.current = process
+	return process, nil
+}
+
+func (p *proxyProcess) stop() {
+	if p == nil {
+		return
+	}
+	if p.endGuard != nil {
+		_ = p.endGuard(false) // it does nothing
+	}
+	if p.Daemon != nil {
+		p.Stop()
+	}
+	p.transport.CloseIdleConnections()
+	_ = os.RemoveAll(p.dir) // it has only the socket
+}
+
+// RoundTrip implements [http.RoundTripper].
+func (p *proxy) RoundTrip(req *http.Request) (resp *http.Response, err error) {
+	process, err := p.start(req.Context())
+	if err != nil {
+		return nil, err
+	}
+	err = process.Attend(req.Context(), func() error {
+		resp, err = process.transport.RoundTrip(req) //nolint:bodyclose // the caller does
+		return err
+	})
+	return resp, err
+}
+
+func (p *proxy) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.current.stop()
+	p.current = nil
+}
