@@ -48,7 +48,7 @@ func TestProbeIsAbortedByID(t *testing.T) {
 		}
 		return isListing
 	}
-	s.intercept.Store(&listNothing)
-	s.run(0, `touch a; agent run -on cluster -direct a -o s3://lake/out -- '` + fill + ` > {out}'`)
+	s.setInterceptor(listNothing)
+	s.run(0, `touch a; agent run -on cluster -direct a -o s3://lake/out -- '`+fill+` > {out}'`)
 	s.awaitNoLeftovers()
 }

@@ -41,7 +41,7 @@ func (b Bundle) Attach(ctx context.Context, job *sheaf.Job, name string) error {
 			return err
 		}
 		stated := len(t.Files)
-		if t.IsShell() || t.Driver == "wasm" {
+		if NamesScripts(t) {
 			if err := dir.AttachScripts(ctx, job, t, nil); err != nil {
 				return err
 			}

@@ -18,6 +18,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// NamesScripts reports whether the files that a task names travel with it on every target. A program of a node may mean that node's files.
+func NamesScripts(t *sheaf.Task) bool { return t.IsShell() || t.Driver == "wasm" }
+
 // AttachScripts adds the files next to a jobspec that the arguments of a task name, and those that these name or import in turn. The
 // task finds them under their relative paths, and reuse compares them. env has further variables that the task will get.
 func (d *Dir) AttachScripts(ctx context.Context, j *sheaf.Job, t *sheaf.Task, env map[string]string) error {

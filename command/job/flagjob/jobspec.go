@@ -106,7 +106,7 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	}
 	b.flags.jobspec = &src
 	b.dir = nil
-	if local || slices.ContainsFunc(jobs, hasShell) {
+	if local || slices.ContainsFunc(jobs, sendsScripts) {
 		if b.dir, err = b.newSpecDir(src, jobs, local); err != nil {
 			return nil, exit.Usagef("%v", err)
 		}
@@ -132,13 +132,15 @@ func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) 
 // Environments returns the absolute paths of the environments that [Builder.LinkEnvironments] has found.
 func (b *Builder) Environments() []string { return b.dir.Environments() }
 
-func hasShell(job *sheaf.Job) bool { return slices.ContainsFunc(job.Tasks(), (*sheaf.Task).IsShell) }
+func sendsScripts(job *sheaf.Job) bool {
+	return slices.ContainsFunc(job.Tasks(), jobfiles.NamesScripts)
+}
 
 // readJobFiles adds the files next to a jobspec that its job refers to.
 func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, opts jobspec.Options) error {
 	err := b.attachNamedFiles(job, src.Dir)
 	for _, t := range job.Tasks() {
-		namesFiles := t.IsShell() || t.Driver == "wasm" || (opts.Local && t.Driver == "exec")
+		namesFiles := jobfiles.NamesScripts(t) || (opts.Local && t.Driver == "exec")
 		if err == nil && namesFiles {
 			err = b.dir.AttachScripts(ctx, job, t, b.Env)
 		}
