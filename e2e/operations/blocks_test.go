@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -270,6 +271,23 @@ func (r *reader) runInCheckout(i int) {
 		cmd.Dir = "../.."
 		if out, err := cmd.CombinedOutput(); err != nil {
 			r.s.t.Errorf("%s:%d: %s, run as %s: %v\n%s", b.page, b.line, line, substitute, err, out)
+		}
+	}
+}
+
+// insertWaits puts commands before the lines of examples that begin with their keys. Their output is discarded.
+func insertWaits(t testing.TB, waits map[string]string, blocks []block) {
+	t.Helper()
+	for start, wait := range waits {
+		isUsed := false
+		for i, b := range blocks {
+			before := regexp.MustCompile("(?m)^" + regexp.QuoteMeta(start))
+			if b.kind == "sh" && before.MatchString(b.text) {
+				blocks[i].text, isUsed = before.ReplaceAllLiteralString(b.text, "{ "+wait+"\n} > /dev/null 2>&1\n"+start), true
+			}
+		}
+		if !isUsed {
+			t.Errorf("no command begins with %q", start)
 		}
 	}
 }

@@ -72,7 +72,10 @@ func (k guideBlock) machines(s *site) (names []string) {
 }
 
 // step adds to a section of a guide: the event before it, and the checks after it.
-type step struct{ before, after func(*site) }
+type step struct {
+	before, after func(*site)
+	waits         map[string]string // as in a pageSetup
+}
 
 // followGuide runs the commands of a guide in order, with the steps of their sections. It leaves out some sections.
 func followGuide(s *site, file string, steps map[string]step, skipped ...string) {
@@ -104,6 +107,9 @@ func followBlocks(s *site, tasks []guideBlock, steps map[string]step) {
 			if before := steps[k.section].before; before != nil {
 				before(s)
 			}
+		}
+		for start, wait := range steps[k.section].waits {
+			k.text = strings.ReplaceAll(k.text, "\n"+start, "\n{ "+wait+"\n} > /dev/null 2>&1\n"+start)
 		}
 		k.run(s)
 		if i == len(tasks)-1 || tasks[i+1].section != k.section {

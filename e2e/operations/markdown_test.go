@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // block is a fenced block of a page.
@@ -18,11 +20,12 @@ type block struct {
 	kind    string // the type after the opening fence
 	file    string // the file name in the paragraph before, as in "this is `words.hcl`"
 	text    string
+	end     int // the line of the closing fence
 }
 
 // follows reports whether only an empty line is between two blocks.
 func (b block) follows(previous block) bool {
-	return b.line == previous.line+strings.Count(previous.text, "\n")+3
+	return b.line == previous.end+2
 }
 
 const examplesDir = "../../examples/"
@@ -76,6 +79,7 @@ func parsePage(file, content string) (blocks []block, headings, problems []strin
 		fence, isFence := strings.CutPrefix(line, "```")
 		switch {
 		case open != nil && isFence:
+			open.end = i + 1
 			blocks, open, paragraph = append(blocks, *open), nil, ""
 		case open != nil:
 			open.text += line + "\n"
@@ -126,24 +130,36 @@ func TestParsePage(t *testing.T) {
 		if got := strings.Join(problems, "\n"); problem == "" && got != "" || !strings.Contains(got, problem) {
 			t.Errorf("page\n%s\ngot problems %q, want %q", content, got, problem)
 		}
-		if problem == "" && (len(blocks) != 1 || blocks[0] != (block{"a.md", "A", 5, "hcl", "a.hcl", "a = 1\n"}) || len(headings) != 1) {
+		if problem == "" && (len(blocks) != 1 || blocks[0] != (block{"a.md", "A", 5, "hcl", "a.hcl", "a = 1\n", 7}) || len(headings) != 1) {
 			t.Errorf("got %+v, want one block of HCL named a.hcl", blocks)
 		}
 	}
 }
 
-// referencePages are for looking things up. All other pages of the manual are guides.
-var referencePages = []string{"agent", "command-reference", "commands", "concepts", "drivers", "from-nomad", "guarantees", "install",
-	"jobspec", "limits", "network", "nfs", "performance", "python-reference", "readme", "recipes", "troubleshooting", "upgrading",
-	"resume-reference", "run-reference", "security"}
+// isGuide reports whether the index of the manual lists a page among the guides.
+func isGuide(t *testing.T, file string) bool {
+	_, guides, _ := strings.Cut(harness.ReadFile(t, "../../docs/README.md"), "\n## Guides")
+	guides, _, _ = strings.Cut(guides, "\n## ")
+	return strings.Contains(file, "/docs/") && strings.Contains(guides, "]("+filepath.Base(file)+")")
+}
+
+// TestExamplesAreAsTyped: what only a test needs belongs in its setup.
+func TestExamplesAreAsTyped(t *testing.T) {
+	scaffolding := regexp.MustCompile(`> */dev/null|& *sleep |(?m)^sleep |until .*; do sleep`)
+	for _, file := range pages(t) {
+		blocks, _ := readPage(t, file)
+		for _, b := range blocks {
+			if found := scaffolding.FindString(b.text); b.kind == "sh" && found != "" {
+				t.Errorf("%s:%d: got %q, want only what a user would type", file, b.line, found)
+			}
+		}
+	}
+}
 
 // TestGuidesBeginWithExamples: the first section of a guide that has any blocks has an example with its output.
 func TestGuidesBeginWithExamples(t *testing.T) {
 	for _, file := range pages(t) {
-		if !strings.Contains(file, "/docs/") || slices.Contains(referencePages, machineName(file)) {
-			continue
-		}
-		if machineName(file) == "sign-in" { // its example needs a person at a provider, so it shows only the output
+		if !isGuide(t, file) || slices.Contains([]string{"recipes", "other-tools"}, machineName(file)) { // these are collections
 			continue
 		}
 		blocks, _ := readPage(t, file)

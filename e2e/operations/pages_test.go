@@ -2,6 +2,7 @@ package operations
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,68 +19,20 @@ type pageSetup struct {
 	example bool                    // the same, with the last configuration of docs/agent.md
 	before  map[string]string       // commands to run before a section, by its heading
 	after   map[string]string       // commands that must succeed after it
+	waits   map[string]string       // commands to run before a line, by its beginning: a person types slowly enough without them
 	swap    func(s *site) [2]string // text on the page, and its replacement, for values that change each time
 	varying []string                // the sections whose output is only an illustration
 	skipped string                  // the section that e2e/kubernetes follows
 }
 
 // pageSetups has the pages that need an environment. All others start on a machine with only the binary.
-var pageSetups = map[string]pageSetup{
-	"quickstart": {skipped: "On Kubernetes", after: map[string]string{
-		"On a cluster":     "cmp result/outputs/counts/words.txt from-cluster/outputs/counts/words.txt",
-		"When things fail": "agent job wait last || [ $? = 3 ]",
-	}},
-	"tables": {after: map[string]string{"Pieces of a large file": "zcat big.fastq.gz | cmp - big.fasta && ls clean/*.parquet"}},
-	"long-runs": {swap: func(*site) [2]string { return [2]string{"1..2000", "1..20"} }, varying: []string{"Long runs"},
-		after: map[string]string{
-			"Long runs":      "agent job wait . && grep -x 20,succeeded,0,40 runs/results.csv",
-			"Limit the rate": "grep -x b@example.com enriched/2",
-		}},
-	"jobspec": {example: true, after: map[string]string{
-		"Jobs from flags": "agent job init && agent job run -o counted job.hcl && grep GPL-3 counted/outputs/counts/*"}},
-	"standing-pipelines": {agent: "agent dev"},
-	"software":           {agent: "agent dev"},
-	"pools": {swap: func(*site) [2]string { return [2]string{"-idle 5s", "-idle 1s"} },
-		after: map[string]string{"Standing pools": `timeout 20 sh -c 'until [ -e /run/squeue-called ]; do sleep 0.1; done'
-			systemctl is-active launcher; systemctl stop launcher`}},
-	"splitting": {example: true},
-	"results": {example: true,
-		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
-	"buckets": {after: map[string]string{
-		"Buckets": `agent run 's3://lake/{thumbs,errors}/*/*' -- cat | xargs | grep -x 'ERROR down pixels'`}},
-	"direct": {example: true},
-	"via": {varying: []string{"From your laptop"},
-		after: map[string]string{"From your laptop": `grep -x 3,succeeded,0,9 runs/results.csv
-			timeout 60 sh -c 'until grep JobId /run/slurm/jobs; do sleep 0.2; done'`}},
-	"agent": {},
-	"api":   {after: map[string]string{"The HTTP API": "grep -x 3,succeeded,0,9 results.csv && grep -x 16 4.txt"}},
-	"standing-jobs": {example: true,
-		before: map[string]string{
-			"Parameters":    "mkdir -p /srv/shop/sales/2026-12-01; echo 1 > /srv/shop/sales/2026-12-01/till-1",
-			"Notifications": "python3 receiver.py > events.log 2>&1 &",
-		},
-		after: map[string]string{
-			"When data change": `timeout 30 sh -c 'until agent job results -o sums words && grep -x 5 sums/outputs/counts/one.txt
-				do sleep 0.5; done'`,
-			"Notifications": `timeout 20 sh -c "until grep failed events.log; do sleep 0.1; done"`,
-		}},
-	"acl": {after: map[string]string{"Policies": "agent acl token list | grep -w ci",
-		"Namespaces": "agent -namespace team-a job status job"}},
-	"bacalhau": {agent: "agent dev", after: map[string]string{"Coming from Bacalhau": "[ $(cat result/outputs/sums/*/* | wc -l) = 6 ]"}},
-	"devices":  {agent: "agent dev"},
-	"drivers": {example: true, swap: func(s *site) [2]string {
-		return [2]string{"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae",
-			strings.Fields(s.run("drivers", "sha256sum example"))[0]}
-	}},
-	// The test builds the module, because a machine's Go would first compile its whole library.
-	"example-wasm": {swap: func(*site) [2]string { return [2]string{"go build -o task.wasm main.go", "mv /opt/task.wasm ."} },
-		after: map[string]string{"WebAssembly": "cp task.wasm python.wasm && mkdir lib && agent job validate python.hcl"}},
-	"example-thumbnails": {after: map[string]string{
-		"Thumbnails": "diff -r result/outputs from-flags/outputs && identify result/outputs/thumbs/image1.jpg | grep 100x75",
-		"From a CID": `diff -r result/outputs from-cid/outputs && grep -F "ipfs://$(agent input pack photos -o again.car)" cid.hcl`,
-	}},
-	"install": {after: map[string]string{"A single machine": "agent job run -image busybox:1.36 -- true"}},
-}
+var pageSetups = func() map[string]pageSetup {
+	all := map[string]pageSetup{}
+	for _, part := range []map[string]pageSetup{startPages, jobPages, standingPages, commandPages, remotePages, clusterPages, referencePages} {
+		maps.Copy(all, part)
+	}
+	return all
+}()
 
 // builds are the programs that machines get: the Go package to build, by machine and path.
 var builds = map[string]struct{ pkg, goos, goarch string }{
@@ -243,6 +196,7 @@ func (r *reader) prepare() {
 			r.s.t.Errorf("no block has %s", pair[0])
 		}
 	}
+	insertWaits(r.s.t, r.waits, r.blocks)
 	if r.agent != "" {
 		r.start(r.agent)
 	}

@@ -1,0 +1,8 @@
+package operations
+
+// jobPages has the setups of the pages about splits and results.
+var jobPages = map[string]pageSetup{
+	"splitting": {example: true},
+	"results": {example: true,
+		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
+}
