@@ -29,7 +29,7 @@ func (u *team) addThumbnails() {
 func commands(t *testing.T, page string) (blocks []string) {
 	for _, rest := range strings.Split(harness.ReadFile(t, "../../docs", page), "```sh\n")[1:] {
 		block, _, _ := strings.Cut(rest, "```")
-		blocks = append(blocks, block)
+		blocks = append(blocks, strings.Replace(block, "7610 &\n", "7610 > /dev/null &\nawait 'agent node list'\n", 1))
 	}
 	return blocks
 }

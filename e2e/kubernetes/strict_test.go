@@ -72,12 +72,13 @@ func (u *team) addWebhook() *webhook {
 }
 
 // strictSetup serves a bucket over HTTPS with the cluster's certificate, which is in no task's image. copy runs a command on its objects.
-const strictSetup = `mkdir -p ~/s3/lake/in; echo one > ~/s3/lake/in/a; echo two > ~/s3/lake/in/b
+const strictSetup = `mkdir -p ~/s3/lake in; echo one > in/a; echo two > in/b
 export AWS_ENDPOINT_URL=https://10.99.0.1:$port AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret AWS_REGION=us-east-1
 export SSL_CERT_FILE=$SHEAF_TEST_CLUSTER/cert.pem
 ROOT_ACCESS_KEY=key ROOT_SECRET_KEY=secret versitygw --quiet --port 10.99.0.1:$port --cert $SSL_CERT_FILE \
 	--key $SHEAF_TEST_CLUSTER/key.pem posix ~/s3 &> /dev/null & service=$!
 await '(: < /dev/tcp/10.99.0.1/$port)'
+agent run 'in/*' -o s3://lake/in -- cp {} {out}
 k create secret generic aws $(env | sed -n 's/^AWS_/--from-literal=&/p')
 pod='{metadata: {labels: {team: lab}}, spec: {containers: [{envFrom: [{secretRef: {name: aws}}], resources: {requests: {cpu: 200m}}}]}}'
 copy() {
