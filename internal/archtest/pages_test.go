@@ -88,6 +88,24 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
+// TestMessagesLeadSomewhere: the pages that messages, help texts and packaged files name exist, with their headings.
+func TestMessagesLeadSomewhere(t *testing.T) {
+	root, files := tracked(t)
+	mention := regexp.MustCompile(`\bdocs/([A-Za-z-]+\.md)(?:#([a-z0-9-]+))?`)
+	for _, f := range files {
+		text, err := os.ReadFile(filepath.Join(root, f))
+		if err != nil || strings.HasSuffix(f, "_test.go") || strings.Contains(f, "testdata/") {
+			continue
+		}
+		for _, m := range mention.FindAllStringSubmatch(string(text), -1) {
+			page := filepath.Join(root, "docs", m[1])
+			if _, err := os.Stat(page); err != nil || !anchors(prose(t, page))[m[2]] {
+				t.Errorf("%s: got %s, want a page and a heading that exist", f, m[0])
+			}
+		}
+	}
+}
+
 // TestManualFitsTheScreen keeps prose of the manual narrow.
 func TestManualFitsTheScreen(t *testing.T) {
 	root, files := tracked(t)
