@@ -46,7 +46,7 @@ var copies = map[string]string{
 	"readme/root/examples/thumbnails/photos/image1.jpg": examplesDir + "thumbnails/photos/image1.jpg",
 	"readme/root/examples/thumbnails/photos/image2.jpg": examplesDir + "thumbnails/photos/image2.jpg",
 	"readme/root/examples/thumbnails/photos/image3.jpg": examplesDir + "thumbnails/photos/image3.jpg",
-	"tables/root/events.parquet":                        "../../data/parquet/testdata/duckdb.parquet",
+	"run-reference/root/events.parquet":                 "../../data/parquet/testdata/duckdb.parquet",
 	"install/etc/sheaf.d/sheaf.hcl":                     "../../packaging/sheaf.hcl",
 	"install/etc/systemd/system/sheaf.service":          "../../packaging/sheaf.service",
 }
