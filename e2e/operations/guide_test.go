@@ -108,7 +108,11 @@ func followBlocks(s *site, tasks []guideBlock, steps map[string]step) {
 				before(s)
 			}
 		}
-		for start, wait := range steps[k.section].waits {
+		waits := steps[k.section].waits
+		if k.page == "own-ca.md" && k.section == "Regions" {
+			waits = ownCARegionWaits
+		}
+		for start, wait := range waits {
 			k.text = strings.ReplaceAll(k.text, "\n"+start, "\n{ "+wait+"\n} > /dev/null 2>&1\n"+start)
 		}
 		k.run(s)

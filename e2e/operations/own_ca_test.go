@@ -13,11 +13,19 @@ import (
 	"github.com/sheaf-run/agent/internal/inconclusive"
 )
 
+// ownCARegionWaits are the waits of the section Regions, which TestRegionsWithOwnCAs follows.
+var ownCARegionWaits = map[string]string{
+	"agent acl token create -global": `until [ "$(agent region list -t '{{range .}}{{.reachable}} {{end}}')" = "true true " ]
+		do sleep 1; done`,
+}
+
 // TestOwnCA follows its page from empty machines, and then each row of the page's table.
 func TestOwnCA(t *testing.T) {
 	steps := map[string]step{
-		"Servers":          {after: checkBootstrapped},
-		"Clients":          {after: checkCertificateRequired},
+		"Servers": {after: checkBootstrapped,
+			waits: map[string]string{"agent acl bootstrap": "until curl -sf --cacert ca.pem $SHEAF_ADDR/readyz; do sleep 1; done"}},
+		"Clients": {after: checkCertificateRequired,
+			waits: map[string]string{"agent node list": `until [ "$(agent node list -q | wc -l)" = 2 ]; do sleep 1; done`}},
 		"New certificates": {before: saveCertificates, after: checkCertificatesReloaded},
 	}
 	s := newSite(t, []machine{

@@ -7,4 +7,7 @@ var clusterPages = map[string]pageSetup{
 			systemctl is-active launcher; systemctl stop launcher`}},
 	"acl": {after: map[string]string{"Policies": "agent acl token list | grep -w ci",
 		"Namespaces": "agent -namespace team-a job status job"}},
+	"upgrading": {agent: "agent dev",
+		waits: map[string]string{"agent operator autopilot state": `until agent operator autopilot state | grep '^healthy  *true'
+			do sleep 0.1; done`}},
 }
