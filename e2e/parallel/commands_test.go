@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { harness.Suite{Tools: []string{"parallel"}}.Main(m)
 
 // TestCommands: both commands of each row have the same results.
 func TestCommands(t *testing.T) {
-	rows := readRows(t, "../../docs/from-parallel.md")
+	rows := readRows(t, "../../docs/other-tools.md")
 	if len(rows) < 20 {
 		t.Fatalf("got %d rows with two commands, want at least 20", len(rows))
 	}
