@@ -47,6 +47,8 @@ var copies = map[string]string{
 	"readme/root/examples/thumbnails/photos/image2.jpg": examplesDir + "thumbnails/photos/image2.jpg",
 	"readme/root/examples/thumbnails/photos/image3.jpg": examplesDir + "thumbnails/photos/image3.jpg",
 	"run-reference/root/events.parquet":                 "../../data/parquet/testdata/duckdb.parquet",
+	"regional-totals/root/examples/regions/totals.hcl":  examplesDir + "regions/totals.hcl",
+	"regional-totals/root/examples/regions/report.hcl":  examplesDir + "regions/report.hcl",
 	"install/etc/sheaf.d/sheaf.hcl":                     "../../packaging/sheaf.hcl",
 	"install/etc/systemd/system/sheaf.service":          "../../packaging/sheaf.service",
 }

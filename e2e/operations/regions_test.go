@@ -15,9 +15,10 @@ var regionMachines = map[string]machine{"eu": {"eu-1", "10.20.0.11"}, "us": {"us
 func TestRegions(t *testing.T) {
 	followGuide(newMemberSite(t, regionMachines["eu"], regionMachines["us"]), regionsFile, map[string]step{
 		"One job in several regions": {after: checkRanInBoth},
-		"Inputs that stay in their region": {after: func(s *site) {
-			s.want("eu-1", "cat count/outputs/counts/words", "4 eu-1\n4 us-1\n")
-		}},
+		"Inputs that stay in their region": {
+			waits: map[string]string{"cat > count.hcl": "until agent node list && agent node list -region us; do sleep 1; done"},
+			after: func(s *site) { s.want("eu-1", "cat count/outputs/counts/words", "4 eu-1\n4 us-1\n") },
+		},
 	})
 }
 
