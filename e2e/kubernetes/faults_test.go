@@ -54,7 +54,7 @@ func TestMemoryAndDisk(t *testing.T) {
 
 func TestImageAndQuota(t *testing.T) {
 	u := newTeam(t)
-	u.run("if run -image sheaf-test/missing:1 -- true; then false; fi", "image sheaf-test/missing:1: ErrImagePull")
+	u.run("if run -image sheaf-test/missing:1 -- true; then false; fi", "image sheaf-test/missing:1: ", "ErrImagePull")
 	u.run(`k create quota full --hard limits.memory=1Gi; await 'k get quota full -o json | grep used'
 		run -image busybox:1.37 -- echo finished 2> said & command=$!
 		await 'grep "exceeded quota" said'; k delete quota full; wait $command`, "finished")
@@ -89,4 +89,15 @@ func TestSizeOfHelpers(t *testing.T) {
 		echo 'spec: {containers: [{resources: {requests: {cpu: 200m}}}],
 			initContainers: [{name: agent, resources: {limits: {memory: 200Mi}}}]}' | tr -d '\t\n' > ../small.yaml
 		run -image busybox:1.37 -- echo admitted`, "admitted")
+}
+
+// TestRulesForWorkers: the relay got the workers' label, and kept them off its node. An annotation for their container made it invalid.
+func TestRulesForWorkers(t *testing.T) {
+	newTeam(t).run(`cat > ../small.yaml <<-'END'
+		{metadata: {labels: {app: heavy}, annotations: {container.apparmor.security.beta.kubernetes.io/task: unconfined}},
+		spec: {containers: [{resources: {requests: {cpu: 200m}}}], affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution:
+		[{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: heavy}}}]}}}}
+		END
+		kubectl label namespace $NAMESPACE pod-security.kubernetes.io/enforce-
+		run -image busybox:1.37 -- echo placed`, "placed")
 }

@@ -40,16 +40,16 @@ func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	x, reply := review.Request.Object, map[string]any{"uid": review.Request.UID, "allowed": true}
-	refuse := func(code int, message string) {
+	reject := func(code int, message string) {
 		reply["allowed"], reply["status"] = false, map[string]any{"code": code, "message": message}
 	}
 	switch {
 	case x.Metadata.Labels["app"] == "sheaf":
 	case x.Metadata.Labels["team"] == "":
-		refuse(http.StatusForbidden, "a label is missing:\nteam")
+		reject(http.StatusForbidden, "a label is missing:\nteam")
 	case x.Kind != "Pod":
 	case !review.Request.DryRun && x.Metadata.Labels["job-name"] == "" && h.pods.Add(1) == 1:
-		refuse(http.StatusConflict, "the quota was modified")
+		reject(http.StatusConflict, "the quota was modified")
 	default:
 		reply["patchType"], reply["patch"] = "JSONPatch", []byte(injectSidecar)
 	}
@@ -72,7 +72,7 @@ func (u *team) addWebhook() *webhook {
 }
 
 // strictSetup serves a bucket over HTTPS with the cluster's certificate, which is in no task's image. copy runs a command on its objects.
-const strictSetup = `mkdir -p ~/s3/lake in; echo one > in/a; echo two > in/b
+const strictSetup = `mkdir -p ~/s3/lake in; echo one > in/a; echo two > in/b; unset ${!AWS_@} SSL_CERT_DIR
 export AWS_ENDPOINT_URL=https://10.99.0.1:$port AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret AWS_REGION=us-east-1
 export SSL_CERT_FILE=$SHEAF_TEST_CLUSTER/cert.pem
 ROOT_ACCESS_KEY=key ROOT_SECRET_KEY=secret versitygw --quiet --port 10.99.0.1:$port --cert $SSL_CERT_FILE \

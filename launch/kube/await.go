@@ -25,7 +25,9 @@ func (s *session) awaitPod(ctx context.Context, group string, isReady func(podSt
 		pods, err := s.listPods(ctx, group)
 		name, waitsFor := group, ""
 		switch {
-		case isRefusal(err):
+		case ctx.Err() != nil:
+			return podStatus{}, ctx.Err()
+		case isRejection(err):
 			return podStatus{}, obstacleError{errors.New(err.Error())}
 		case err != nil:
 			waitsFor = err.Error()

@@ -28,6 +28,8 @@ const (
 	maxMessageBytes, maxStderr = 1 << 20, 4096
 	// handshakeTimeout is shorter than the pods' wait for their server.
 	handshakeTimeout = 15 * time.Second
+	// stallTimeout is how long a command may neither take input nor end. It lets the buffers on the way drain at 100 kB/s.
+	stallTimeout = time.Minute
 )
 
 // executor runs commands in the relay's container. It uses a WebSocket through the proxy, which needs no further login. Where that has
@@ -39,16 +41,17 @@ type executor struct {
 
 // start returns the stdin and stdout of a command. Reading ends with the command's error. Its stdin never ends.
 func (e *executor) start(ctx context.Context, pod string, command ...string) (io.ReadWriteCloser, error) {
-	if !e.lacksWebSocket.Load() {
-		stream, err := e.dial(ctx, pod, command)
-		if err == nil {
-			e.hasWebSocket.Store(true)
-		}
-		if e.hasWebSocket.Load() || ctx.Err() != nil {
-			return stream, err
-		}
+	if e.lacksWebSocket.Load() {
+		return e.startKubectl(ctx, pod, command, false)
 	}
-	return e.startKubectl(ctx, pod, command)
+	stream, err := e.dial(ctx, pod, command)
+	if err == nil {
+		e.hasWebSocket.Store(true)
+	}
+	if e.hasWebSocket.Load() || ctx.Err() != nil {
+		return stream, err
+	}
+	return e.startKubectl(ctx, pod, command, isTransient(err) && statusOf(err).Kind != "")
 }
 
 // run returns the stdout of a command that reads exactly its input.
@@ -58,14 +61,32 @@ func (e *executor) run(ctx context.Context, pod string, input io.Reader, command
 		return nil, err
 	}
 	defer stream.Close()
-	if input != nil {
-		go func() { _, _ = io.Copy(stream, input) }() // reading reports the error
-	}
+	var isStalled atomic.Bool
+	stall := time.AfterFunc(stallTimeout, func() {
+		isStalled.Store(true)
+		_ = stream.Close() // reading reports it
+	})
+	defer stall.Stop()
+	go func() { _, _ = io.Copy(stream, watchedReader{input, stall}) }() // reading reports the error
 	out, err := io.ReadAll(io.LimitReader(stream, maxMessageBytes))
+	if err != nil && isStalled.Load() {
+		return nil, outageError{errors.New("the connection has been silent for " + stallTimeout.String())}
+	}
 	if err == nil && !e.hasWebSocket.Load() {
 		e.lacksWebSocket.Store(true)
 	}
 	return out, err
+}
+
+// watchedReader postpones a timer with each read.
+type watchedReader struct {
+	source io.Reader
+	stall  *time.Timer
+}
+
+func (r watchedReader) Read(b []byte) (int, error) {
+	r.stall.Reset(stallTimeout)
+	return r.source.Read(b)
 }
 
 func (e *executor) dial(ctx context.Context, pod string, command []string) (io.ReadWriteCloser, error) {
@@ -124,7 +145,8 @@ func (c *channels) Read(b []byte) (int, error) {
 
 func (c *channels) Close() error { return c.conn.CloseNow() }
 
-func (e *executor) startKubectl(ctx context.Context, pod string, command []string) (io.ReadWriteCloser, error) {
+// startKubectl cannot tell what an error of kubectl means. It takes it for an outage if the API server has just reported one.
+func (e *executor) startKubectl(ctx context.Context, pod string, command []string, isOutage bool) (io.ReadWriteCloser, error) {
 	ctx, kill := context.WithCancel(ctx)
 	args := slices.Concat(e.proxy.options, []string{"exec", "-i", pod, "-c", relayContainer, "--"}, command)
 	cmd := launch.Background(ctx, "kubectl", args...)
@@ -143,6 +165,9 @@ func (e *executor) startKubectl(ctx context.Context, pod string, command []strin
 		err := cmd.Wait()
 		if _, ok := errors.AsType[*exec.ExitError](err); ok && stderr.Len() > 0 {
 			err = errors.New(strings.TrimSpace(stderr.String()))
+		}
+		if err != nil && isOutage {
+			err = outageError{err}
 		}
 		_ = stdout.CloseWithError(err) // never fails
 	}()

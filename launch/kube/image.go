@@ -42,7 +42,7 @@ func (t *template) resolveImage(ctx context.Context, name, pullSecret string) (I
 		}
 	}
 	image, err := p.pull(ctx, imageUser)
-	if isRefusal(err) { // the namespace may admit no root
+	if isRejection(err) { // the namespace may admit no root
 		image, err = p.pullWithoutRoot(ctx)
 	}
 	if err != nil {
@@ -66,7 +66,7 @@ func (p prober) pullWithoutRoot(ctx context.Context) (Image, error) {
 	})
 	rejection := ended.container(taskContainer).State.Waiting.Message
 	switch {
-	case isRefusal(err): // a policy may require a stated user
+	case isRejection(err): // a policy may require a stated user
 		image, err := p.pull(ctx, nobodyUser)
 		if err == nil {
 			p.replaceUser(ctx, "")

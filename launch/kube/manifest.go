@@ -143,43 +143,6 @@ func newPodTemplate(group string, container object) object {
 		"containers":      list{container}, "volumes": list{object{"name": "sheaf", "emptyDir": object{}}}}}
 }
 
-func (t *template) patchSpec() object {
-	spec, _ := t.patch["spec"].(object)
-	return spec
-}
-
-// pick returns some fields of an object, which may be missing or null.
-func pick(from any, keys ...string) object {
-	all, _ := from.(object)
-	picked := object{}
-	for _, key := range keys {
-		if all[key] != nil {
-			picked[key] = all[key]
-		}
-	}
-	return picked
-}
-
-// userMetadata returns the user's labels and annotations. A policy may require them of any object.
-func (t *template) userMetadata() object {
-	return object{"metadata": pick(t.patch["metadata"], "labels", "annotations")}
-}
-
-// helperPatch returns the part of the user's patch that the relay and the probes need too. A pod affinity is not among them: it may keep
-// workers apart, or wait for pods that need the relay first.
-func (t *template) helperPatch() object {
-	spec := pick(t.patchSpec(), "nodeSelector", "tolerations", "imagePullSecrets", "serviceAccountName", "priorityClassName", "priority",
-		"preemptionPolicy")
-	if t.dropsTolerations {
-		delete(spec, "tolerations")
-	}
-	hasArch := object{"matchExpressions": list{object{"key": "kubernetes.io/arch", "operator": "In", "values": list{t.preferredArch()}}}}
-	preference := object{"preferredDuringSchedulingIgnoredDuringExecution": list{object{"weight": 100, "preference": hasArch}}}
-	spec["affinity"] = merge(object{"nodeAffinity": preference}, pick(t.patchSpec()["affinity"], "nodeAffinity"))
-	spec["terminationGracePeriodSeconds"] = 1
-	return merge(t.userMetadata(), object{"spec": spec})
-}
-
 // newRelayJob returns a Job that is deleted as soon as it ends.
 func (t *template) newRelayJob() object {
 	helper := t.newHelper(relayContainer, "until [ -e agent ]; do sleep 0.05; done; exec "+pod.AgentFile+" plugin "+relay.Name)
@@ -254,7 +217,7 @@ func (t *template) newWorker(s *shapeSetup) object {
 	worker = merge(worker, object{"metadata": object{"labels": object{shapeLabel: s.id}}, "spec": object{"volumes": list{
 		object{"name": "sheaf-join", "secret": object{"secretName": s.joinSecret}},
 		object{"name": "sheaf-shm", "emptyDir": object{"medium": "Memory"}}}}})
-	return merge(worker, t.patch)
+	return merge(worker, t.workerPatch())
 }
 
 func (t *template) newSettings(s *shapeSetup) pod.Settings {

@@ -53,17 +53,17 @@ func (t *template) findHelperRules(ctx context.Context) (helperRules, error) {
 	for _, rules := range candidates {
 		t.helperRules = rules
 		var admitted podSpec
-		var refusal error
+		var rejection error
 		err := t.retry(ctx, func() error {
-			if refusal = t.dryRun(ctx, t.newProbe(t.name, t.relayImage, "", rules.helperUser), &admitted); isTransient(refusal) {
-				return refusal
+			if rejection = t.dryRun(ctx, t.newProbe(t.name, t.relayImage, "", rules.helperUser), &admitted); isTransient(rejection) {
+				return rejection
 			}
 			return nil
 		})
 		if err != nil {
 			return rules, err
 		}
-		if !isRefusal(refusal) {
+		if !isRejection(rejection) {
 			if !admitted.hasUser() { // OpenShift chooses one, and would refuse any other
 				rules.helperUser = nobodyUser
 			}

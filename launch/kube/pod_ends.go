@@ -16,9 +16,9 @@ import (
 
 // observePods handles the pods that have ended or vanished, and says why others wait.
 func (w *workers) observePods(ctx context.Context, pods []podStatus) {
-	isListed := map[string]bool{}
+	isListed, isBlocked := map[string]bool{}, map[string]bool{}
 	for _, p := range pods {
-		isListed[p.name()] = true
+		isListed[p.name()], isBlocked[p.name()] = true, p.obstacle() != ""
 	}
 	for _, p := range w.pods {
 		if !isListed[p.name()] {
@@ -26,7 +26,7 @@ func (w *workers) observePods(ctx context.Context, pods []podStatus) {
 		}
 	}
 	maps.DeleteFunc(w.joined, func(name string, _ time.Time) bool { return !isListed[name] })
-	maps.DeleteFunc(w.blocked, func(name string, _ time.Time) bool { return !isListed[name] })
+	maps.DeleteFunc(w.blocked, func(name string, _ time.Time) bool { return !isBlocked[name] })
 	maps.DeleteFunc(w.ended, func(name string, _ bool) bool { return !isListed[name] })
 	w.pods = slices.DeleteFunc(slices.Clone(pods), func(p podStatus) bool { return p.hasEnded() || p.isOverdue() })
 	w.isListStale = false

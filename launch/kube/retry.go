@@ -44,8 +44,8 @@ func isOverQuota(err error) bool {
 	return status.Code == http.StatusForbidden && strings.HasPrefix(status.Error(), "exceeded quota")
 }
 
-// isRefusal reports whether the cluster does not admit an object as it is.
-func isRefusal(err error) bool {
+// isRejection reports whether the cluster does not admit an object as it is.
+func isRejection(err error) bool {
 	return statusOf(err).Code != 0 && !isTransient(err) && !isOverQuota(err)
 }
 

@@ -119,6 +119,9 @@ func (p podStatus) containers() []containerStatus {
 
 // obstacle returns why a container cannot be created, or "". Kubernetes retries that for ever.
 func (p podStatus) obstacle() string {
+	if p.main().State.Running != nil { // an init container that still waits is a sidecar
+		return ""
+	}
 	for _, c := range p.containers() {
 		w := c.State.Waiting
 		hasSpare := c.Name == taskContainer && rejectsUser(w.Message) && p.container(spareContainer).Name != ""

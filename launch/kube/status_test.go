@@ -37,6 +37,16 @@ func TestOnlyOwnContainersCount(t *testing.T) {
 	}
 }
 
+// TestRestartingSidecar: a working pod was deleted after a minute.
+func TestRestartingSidecar(t *testing.T) {
+	var p podStatus
+	err := json.Unmarshal([]byte(`{"status": {"initContainerStatuses": [{"name": "logs", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}],
+		"phase": "Running", "containerStatuses": [{"name": "task", "state": {"running": {}}}]}}`), &p)
+	if err != nil || p.obstacle() != "" {
+		t.Errorf("got the obstacle %q and %v, want none", p.obstacle(), err)
+	}
+}
+
 func TestBusyRegistry(t *testing.T) {
 	for message, want := range map[string]bool{
 		`unexpected status from HEAD request to https://r/v2/a/manifests/1: 429 Too Many Requests`:    true,

@@ -154,6 +154,9 @@ func (w *workers) reconcile(ctx context.Context) {
 	pods, err := w.listPods(ctx, w.workerGroup())
 	w.nextList = time.Now().Add(min(max(time.Since(w.changed)/4, minListInterval), maxListInterval))
 	if err != nil {
+		if isRejection(err) {
+			w.sayWaiting(err.Error())
+		}
 		w.reasons.add(err.Error()) // the relay reports a broken connection
 		w.nextChange = w.nextList
 		return

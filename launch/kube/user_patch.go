@@ -1,0 +1,93 @@
+package kube
+
+import (
+	"maps"
+	"strings"
+)
+
+// helperLabel marks the relay and the probes.
+const helperLabel = "sheaf-helper"
+
+func (t *template) patchSpec() object {
+	spec, _ := t.patch["spec"].(object)
+	return spec
+}
+
+// pick returns some fields of an object, which may be missing or null.
+func pick(from any, keys ...string) object {
+	all, _ := from.(object)
+	picked := object{}
+	for _, key := range keys {
+		if all[key] != nil {
+			picked[key] = all[key]
+		}
+	}
+	return picked
+}
+
+// userMetadata returns the user's labels and annotations. A policy may require them of any object.
+func (t *template) userMetadata() object {
+	return object{"metadata": pick(t.patch["metadata"], "labels", "annotations")}
+}
+
+// helperPatch returns the part of the user's patch that the relay and the probes need too. A pod affinity is not among them: it may keep
+// workers apart, or wait for pods that need the relay first.
+func (t *template) helperPatch() object {
+	spec := pick(t.patchSpec(), "nodeSelector", "tolerations", "imagePullSecrets", "serviceAccountName", "priorityClassName", "priority",
+		"preemptionPolicy")
+	if t.dropsTolerations {
+		delete(spec, "tolerations")
+	}
+	hasArch := object{"matchExpressions": list{object{"key": "kubernetes.io/arch", "operator": "In", "values": list{t.preferredArch()}}}}
+	preference := object{"preferredDuringSchedulingIgnoredDuringExecution": list{object{"weight": 100, "preference": hasArch}}}
+	spec["affinity"] = merge(object{"nodeAffinity": preference}, pick(t.patchSpec()["affinity"], "nodeAffinity"))
+	spec["terminationGracePeriodSeconds"] = 1
+	return merge(t.helperMetadata(), object{"spec": spec})
+}
+
+// helperMetadata is [template.userMetadata] for a helper's pod. Kubernetes rejects its own annotations for a container that is missing.
+func (t *template) helperMetadata() object {
+	metadata := merge(pick(t.patch["metadata"], "labels"), object{"labels": object{helperLabel: "true"}})
+	if all, ok := pick(t.patch["metadata"], "annotations")["annotations"].(object); ok {
+		annotations := maps.Clone(all)
+		maps.DeleteFunc(annotations, func(key string, _ any) bool {
+			return strings.HasPrefix(key, "container.") && strings.Contains(key, ".kubernetes.io/")
+		})
+		metadata["annotations"] = annotations
+	}
+	return object{"metadata": metadata}
+}
+
+// workerPatch returns the user's patch. Its rules for placing workers beside other pods ignore the helpers, which have the same labels.
+func (t *template) workerPatch() object {
+	patch, spec := object{}, object{}
+	maps.Copy(patch, t.patch)
+	maps.Copy(spec, t.patchSpec())
+	for key, rules := range pick(spec, "affinity", "topologySpreadConstraints") {
+		spec[key] = withoutHelpers(rules)
+	}
+	patch["spec"] = spec
+	return patch
+}
+
+// withoutHelpers returns a copy of rules in which no selector of pods matches a helper.
+func withoutHelpers(rules any) any {
+	switch rules := rules.(type) {
+	case list:
+		copied := make(list, len(rules))
+		for i, rule := range rules {
+			copied[i] = withoutHelpers(rule)
+		}
+		return copied
+	case object:
+		copied := object{}
+		for key, value := range rules {
+			copied[key] = withoutHelpers(value)
+		}
+		if selector, ok := rules["labelSelector"].(object); ok {
+			copied["labelSelector"] = merge(selector, object{"matchExpressions": list{object{"key": helperLabel, "operator": "DoesNotExist"}}})
+		}
+		return copied
+	}
+	return rules
+}
