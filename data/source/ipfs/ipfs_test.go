@@ -164,8 +164,8 @@ func TestGateways(t *testing.T) {
 		t.Errorf("gateways that have nothing: got %v, want NotFound", err)
 	}
 	if _, err := readFile(t, open(t, "ipfs://"+root.String(), location), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable ||
-		!strings.Contains(err.Error(), "302") {
-		t.Errorf("redirecting gateway: got %v, want Unavailable with the status", err)
+		!strings.Contains(err.Error(), "redirects to "+otherHost.URL) {
+		t.Errorf("redirecting gateway: got %v, want Unavailable with the location", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -36,11 +36,18 @@ type router struct {
 }
 
 func newRouter(isUsers bool) *router {
-	r := &router{isUsers: isUsers, findProxy: httpproxy.FromEnvironment().ProxyFunc(), direct: newTransport(nil), proxied: newTransport(nil),
+	r := &router{isUsers: isUsers, findProxy: proxyFromEnvironment(), direct: newTransport(nil), proxied: newTransport(nil),
 		toPublic:  newTransport(func(a netip.Addr) error { return https.CheckAddress(a, false) }),
 		toPrivate: newTransport(func(a netip.Addr) error { return https.CheckAddress(a, true) })}
 	r.proxied.Proxy = func(req *http.Request) (*url.URL, error) { return r.findProxy(req.URL) }
 	return r
+}
+
+// proxyFromEnvironment also exempts the subdomains of localhost, to which a gateway on this machine redirects.
+func proxyFromEnvironment() func(*url.URL) (*url.URL, error) {
+	config := httpproxy.FromEnvironment()
+	config.NoProxy += ",.localhost"
+	return config.ProxyFunc()
 }
 
 // newTransport returns a transport that checks each address before it connects, unless check is nil.

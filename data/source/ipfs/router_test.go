@@ -88,3 +88,12 @@ func TestRedirectRules(t *testing.T) {
 		t.Error("got a direct connection to a user's gateway, want the proxy of the environment")
 	}
 }
+
+// TestLocalGatewayIsNotProxied: Kubo redirects to a subdomain of localhost.
+func TestLocalGatewayIsNotProxied(t *testing.T) {
+	t.Setenv("HTTP_PROXY", "http://proxy.test:3128")
+	r := newRouter(true)
+	if r.transportToGateway(t.Context(), parseURL(t, "http://bafy.ipfs.localhost:8080")) != r.direct {
+		t.Error("got the proxy, want a direct connection")
+	}
+}
