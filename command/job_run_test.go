@@ -162,3 +162,25 @@ func TestResultDirExpandsHome(t *testing.T) {
 		t.Errorf("got %+v, want an error about %s/file", got, home)
 	}
 }
+
+// TestModuleGetsNoSecret: a module got every file that its arguments or variables happened to name.
+func TestModuleGetsNoSecret(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"count.py", ".env", "notes.txt"} {
+		writeFile(t, name, "x")
+	}
+	writeFile(t, "job.hcl", `job "j" {
+  task "main" {
+    driver = "wasm"
+    env    = { NOTES = "notes.txt" }
+    config {
+      module = "https://modules.test/m.wasm"
+      args   = ["count.py", "--exclude", ".env"]
+    }
+  }
+}`)
+	got := runCLI(t.Context(), "job", "run", "-print", "job.hcl")
+	if !strings.Contains(got.out, `file "count.py"`) || strings.Count(got.out, `file "`) != 1 {
+		t.Errorf("got %+v, want a job whose only file is count.py", got)
+	}
+}

@@ -67,6 +67,9 @@ func taskReferences(t *sheaf.Task, dir string, extraEnv map[string]string) refer
 	for _, arg := range args {
 		refs.names = append(refs.names, path.Clean(fmt.Sprint(arg)))
 	}
+	if t.Driver == "wasm" {
+		return refs
+	}
 	for _, env := range []map[string]string{t.Env, extraEnv} {
 		for _, value := range slices.Sorted(maps.Values(env)) {
 			refs.names = append(refs.names, path.Clean(value))
@@ -150,7 +153,7 @@ func (s *scriptSearch) tryFile(name string) error {
 		slices.ContainsFunc(s.mounts, func(dir string) bool {
 			return sheaf.PathWithin("/"+name, "/"+dir) || sheaf.PathWithin("/"+dir, "/"+name)
 		})
-	if isSkipped || !filepath.IsLocal(name) || Index(s.task.Files, name) >= 0 {
+	if isSkipped || s.hidesFromModule(name) || !filepath.IsLocal(name) || Index(s.task.Files, name) >= 0 {
 		return nil
 	}
 	hostPath := cmp.Or(s.journals[name], s.linked.find(s.dir.Path, name))
@@ -168,6 +171,11 @@ func (s *scriptSearch) tryFile(name string) error {
 	return nil
 }
 
+// hidesFromModule reports whether a file is a secret and the task a module. That is sandboxed, so merely naming a secret does not send it.
+func (s *scriptSearch) hidesFromModule(name string) bool {
+	return s.task.Driver == "wasm" && s.dir.withholds(name, "", false)
+}
+
 // tryGlob adds the matches of a glob. If a script names more than fits, no part of that is sent later.
 func (s *scriptSearch) tryGlob(glob string, guess bool) {
 	if s.tried[triedGlob{glob, guess}] {
@@ -175,7 +183,7 @@ func (s *scriptSearch) tryGlob(glob string, guess bool) {
 	}
 	s.tried[triedGlob{glob, guess}] = true
 	skipped := func(name string) bool {
-		return Enclosing(s.skip, name) != "" || s.refs.creates(name, guess) || s.dir.withholds(name, glob, guess)
+		return Enclosing(s.skip, name) != "" || s.refs.creates(name, guess) || s.dir.withholds(name, glob, guess) || s.hidesFromModule(name)
 	}
 	if !filepath.IsLocal(glob) || glob == "." || skipped(glob) {
 		return
