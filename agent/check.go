@@ -60,7 +60,7 @@ func (a *Agent) checkServer() error {
 type blockSources map[string]string
 
 // keptSettings names what Config.merge keeps of an earlier block.
-var keptSettings = map[string]string{"acl": ", except for oidc", "client": ", except for file_root, s3, https and exec"}
+var keptSettings = map[string]string{"acl": ", except for oidc", "client": ", except for file_root, s3, gs, https and exec"}
 
 // add records the blocks of a file, and returns a warning for each that replaces that of another.
 func (s blockSources) add(name string, file Config) (warnings []string) {

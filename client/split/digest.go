@@ -36,7 +36,10 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	for _, rule := range rules {
 		singleJob := &sheaf.Job{Inputs: []sheaf.Input{in}, Split: &rule, Reuse: true}
 		prints := shard.NewFingerprinter(singleJob)
-		stats, err := listForTrigger(ctx, job, singleJob, sources, func(v *shard.View) error {
+		named := *singleJob // errors have the user's name for the input
+		named.Inputs = []sheaf.Input{in}
+		named.Inputs[0].Name = input
+		stats, err := listForTrigger(ctx, job, &named, sources, func(v *shard.View) error {
 			print := prints.Fingerprint(v)
 			_, _ = sum.Write(print[:]) // never fails
 			_, _ = stamps.Write(binary.BigEndian.AppendUint64(nil, prints.Stamp(v)))

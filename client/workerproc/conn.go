@@ -1,4 +1,4 @@
-// Package workerproc speaks with the process of a worker: a task that handles one partition after another. docs/workers.md describes
+// Package workerproc speaks with the process of a worker: a task that handles one partition after another. docs/drivers.md#workers describes
 // the protocol.
 //
 // A driver only starts and stops the process. The client has its four FIFOs: requests, replies, stdout and stderr. So a partition costs

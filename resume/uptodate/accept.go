@@ -49,6 +49,6 @@ func (r *revision) noteAccepted() {
 		notes = []string{"accepted that " + change}
 	}
 	for _, note := range notes {
-		r.found.notes = append(r.found.notes, note+"; new inputs that no changed script names stay unknown until -rerun")
+		r.found.notes = append(r.found.notes, note+"; if tasks would now read other files, Sheaf may miss those until -rerun")
 	}
 }

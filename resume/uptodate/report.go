@@ -93,8 +93,8 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 	if c.earlier.contents != nil {
 		hint = phrase.RemedyNoResume
 	}
-	w = f.held.appendTo(w, "not repeating %s that their tasks have already changed\nto repeat them anyway, "+hint, "item")
-	w = f.twice.appendTo(w, "repeating %s that their tasks have already changed", "item")
+	w = f.held.appendTo(w, "not repeating %s already changed by a task\nto repeat them anyway, "+hint, "item")
+	w = f.twice.appendTo(w, "repeating %s already changed by a task", "item")
 	w = f.staleStdout.appendTo(w, "stdout has old results of items that have since changed or left their batch; "+
 		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")
 	if f.reusesUntraced {

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// regionPatience is how long partitions may wait in a region while another has room. The report and the retraction take a few
+	// reclaimTimeout is how long partitions may wait in a region while another has room. The report and the retraction take a few
 	// seconds more. It is long enough for most images to arrive.
-	regionPatience = 15 * time.Second
+	reclaimTimeout = 15 * time.Second
 	// recallTimeout is how long a region waits for its nodes to return queued partitions. The home asks again.
 	recallTimeout = time.Second
 	recallPoll    = 10 * time.Millisecond
@@ -62,12 +62,12 @@ func (c *Reclaimer) Run(ctx context.Context) error {
 // check retracts as many overdue partitions from a region as others would start at once.
 func (c *Reclaimer) check(ctx context.Context, snap *state.Snapshot, r *state.Run, region *state.Node, last reclaim) error {
 	waiting, since := c.evaluator.Tracker.Waiting(r.ID, region.ID)
-	if waiting == 0 || time.Since(since) < regionPatience {
+	if waiting == 0 || time.Since(since) < reclaimTimeout {
 		return nil
 	}
 	queue := nodeQueue{r.ID, region.Number}
 	c.requests[queue] = last
-	if hasFailed := waiting >= last.waiting; hasFailed && time.Since(last.sent) < regionPatience { // as for an affinity
+	if hasFailed := waiting >= last.waiting; hasFailed && time.Since(last.sent) < reclaimTimeout { // as for an affinity
 		return nil
 	}
 	movable, fixed := 0, 0
