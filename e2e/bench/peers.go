@@ -22,8 +22,12 @@ const (
 	parallelTasks = 1_000
 	slurmTasks    = 300
 	daskTasks     = 2_000
+	nomadTasks    = 60
 	peerMock      = 100_000
 )
+
+// peerSlots is how many tasks each tool runs concurrently, and raftSlots how many entries raft alone gets.
+const peerSlots, raftSlots = 2, 64
 
 // dependency is a program that a peer needs, with its Debian package.
 type dependency struct{ program, debian string }
@@ -52,7 +56,14 @@ func (b *bench) peers(ctx context.Context) error {
 	if err := checkInstalled(peerDependencies, exec.LookPath); err != nil {
 		return err
 	}
-	programs, functions, err := b.ownRates(ctx)
+	if _, err := exec.LookPath("nomad"); err != nil {
+		return fmt.Errorf("%w: run this with `e2e/pools/with-conda nomad nomad`", err)
+	}
+	programs, functions, err := b.ownRates(ctx, peerSlots)
+	if err != nil {
+		return err
+	}
+	_, manyFunctions, err := b.ownRates(ctx, raftSlots)
 	if err != nil {
 		return err
 	}
@@ -63,13 +74,19 @@ func (b *bench) peers(ctx context.Context) error {
 		{"/bin/true", "an array of Slurm's, tuned", programs, func(ctx context.Context) (float64, error) {
 			return b.slurm(ctx, b.scaled(slurmTasks))
 		}},
+		{"/bin/true", "Nomad, two at a time", programs, func(ctx context.Context) (float64, error) {
+			return b.nomad(ctx, b.scaled(nomadTasks), 2000/peerSlots)
+		}},
+		{"/bin/true", "Nomad, all at once", programs, func(ctx context.Context) (float64, error) {
+			return b.nomad(ctx, b.scaled(nomadTasks), 1)
+		}},
 		{"/bin/true", "Dask with a subprocess each", programs, func(ctx context.Context) (float64, error) {
 			return b.dask(ctx, "program", b.scaled(daskTasks))
 		}},
 		{"partitions that do nothing", "Dask's functions that do nothing", functions, func(ctx context.Context) (float64, error) {
 			return b.dask(ctx, "function", b.scaled(daskTasks))
 		}},
-		{"partitions that do nothing", "entries of 1 KiB in raft alone, one voter, 64 at once", functions, b.raftRate},
+		{"partitions that do nothing", "entries of 1 KiB in raft alone, one voter, 64 at once", manyFunctions, b.raftRate},
 	} {
 		theirs, err := p.measure(ctx)
 		if err != nil {
@@ -95,8 +112,8 @@ func (p *peer) measure(ctx context.Context) (float64, error) {
 }
 
 // ownRates returns the agent's rates for programs and for partitions that do nothing.
-func (b *bench) ownRates(ctx context.Context) (programs, functions float64, err error) {
-	a, err := b.startDev(ctx, "peers")
+func (b *bench) ownRates(ctx context.Context, slots int) (programs, functions float64, err error) {
+	a, err := b.startCombined(ctx, `drivers = ["exec", "mock"]`, fmt.Sprint("slots = ", slots))
 	if err != nil {
 		return 0, 0, err
 	}
@@ -154,7 +171,25 @@ func (b *bench) dask(ctx context.Context, name string, n int) (float64, error) {
 	if err := os.WriteFile(program, daskProgram, 0o600); err != nil {
 		return 0, fmt.Errorf("write Dask's program: %w", err)
 	}
-	cmd := exec.CommandContext(ctx, debianPython, program, name, strconv.Itoa(n))
+	return reportedRate(ctx, exec.CommandContext(ctx, debianPython, program, name, strconv.Itoa(n)), n)
+}
+
+//go:embed nomadpeer.sh
+var nomadScript string
+
+// nomad returns how many programs per second Nomad runs as one batch job. Its agent is in development mode, which syncs nothing.
+func (b *bench) nomad(ctx context.Context, n, mhz int) (float64, error) {
+	dir, err := os.MkdirTemp(b.root, "nomad-")
+	if err != nil {
+		return 0, fmt.Errorf("create a directory: %w", err)
+	}
+	defer os.RemoveAll(dir)
+	return reportedRate(ctx, exec.CommandContext(ctx, "unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
+		"bash", "-c", nomadScript, "nomadpeer", dir, strconv.Itoa(n), strconv.Itoa(mhz)), n)
+}
+
+// reportedRate runs a command that prints its seconds for n tasks.
+func reportedRate(ctx context.Context, cmd *exec.Cmd, n int) (float64, error) {
 	cmd.WaitDelay = time.Second
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
