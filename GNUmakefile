@@ -40,7 +40,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: help version build demo test test-system test-launchers test-consensus explore test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test backfill-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: kubernetes-tools everywhere-test test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs bench-regions wasm-python-test
+.PHONY: kubernetes-tools everywhere-test test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs bench-regions wasm-python-test site
 .PHONY: network-test safety-test race-test pool-test kubernetes-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -136,6 +136,10 @@ system-packages: ## install the Debian packages of all tests
 generate: $(TOOLS)/protoc-gen-go ## regenerate all generated code
 	$(GO) generate ./...
 
+site: ## build the manual as a site with a search, in bin/site; serve that with `python3 -m http.server -d bin/site`
+	@tools/install-missing mkdocs python:material=mkdocs-material
+	PYTHONDONTWRITEBYTECODE=1 mkdocs build --quiet --strict -f tools/site/mkdocs.yml
+
 command-reference: ## write docs/command-reference.md from the help texts
 	$(GO) test $(TEST_FLAGS) ./command -run TestReferencePage -update-reference
 
@@ -169,7 +173,7 @@ lint: $(TOOLS)/golangci-lint $(TOOLS)/actionlint $(PAGE_TOOLS) lint-packages ## 
 $(PAGE_TOOLS): e2e/page/package-lock.json | lint-packages
 	cd e2e/page && npm ci --no-audit --no-fund --ignore-scripts --loglevel=error
 
-pictures: build test-tools ## retake the screenshots of docs/page.md
+pictures: build test-tools ## retake the screenshots of docs/monitoring.md
 	$(AS_ROOT) SHEAF_PICTURES=$(CURDIR)/docs/page $(GO) test $(TEST_FLAGS) -count 1 -run 'TestPage$$' ./e2e
 
 check: lint-packages generate lint ## format, lint, regenerate, tidy; fail on a dirty tree

@@ -325,7 +325,7 @@ func TestEndsWhileDead(t *testing.T) {
 
 // TestKillYoungContainers: containers that had just started when the agent was killed are adopted or ended, and never
 // run next to their successors. What the agent had read of their output and not yet written is marked as missing: that is the
-// limit in docs/guarantees.md. containerd could keep it only in a file that mixes stdout with stderr, and has unmasked secrets.
+// limit in docs/limits.md#guarantees. containerd could keep it only in a file that mixes stdout with stderr, and has unmasked secrets.
 func TestKillYoungContainers(t *testing.T) {
 	g := startGated(t, "containerd", gatedConfigs(t)["containerd"])
 	before := g.agent.Partitions("gated")

@@ -206,7 +206,7 @@ func (r *reader) tooLarge(detail string) error {
 
 func (r *reader) longRow(line int64) error {
 	e := r.invalid(line, "the row is too long",
-		"put long values into files, and their names into the table; for requests, see docs/scripts.md#large-rows")
+		"put long values into files, and their names into the table; for requests, see docs/run-reference.md#large-rows")
 	e.Class, e.Limit = sheaf.TooLarge, fmt.Sprintf("%d bytes", sheaf.MaxRowKey)
 	return e
 }

@@ -91,7 +91,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 // TestMessagesLeadSomewhere: the pages that messages, help texts and packaged files name exist, with their headings.
 func TestMessagesLeadSomewhere(t *testing.T) {
 	root, files := tracked(t)
-	mention := regexp.MustCompile(`\bdocs/([A-Za-z-]+\.md)(?:#([a-z0-9-]+))?`)
+	mention := regexp.MustCompile(`(?:^|[^/]|\./)\bdocs/([A-Za-z-]+\.md)(?:#([a-z0-9-]+))?`)
 	for _, f := range files {
 		text, err := os.ReadFile(filepath.Join(root, f))
 		if err != nil || strings.HasSuffix(f, "_test.go") || strings.Contains(f, "testdata/") {

@@ -1,4 +1,4 @@
-# The profile for Snakemake 8 and later, which need the package snakemake-executor-plugin-cluster-generic. See docs/workflows.md.
+# The profile for Snakemake 8 and later, which need the package snakemake-executor-plugin-cluster-generic. See docs/remote-reference.md#workflow-engines.
 executor: cluster-generic
 cluster-generic-submit-cmd: sheaf-submit.py
 cluster-generic-status-cmd: sheaf-status.sh

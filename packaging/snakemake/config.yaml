@@ -1,4 +1,4 @@
-# A profile for Snakemake 7 that runs its jobs on a Sheaf cluster: snakemake --profile DIRECTORY. See docs/workflows.md.
+# A profile for Snakemake 7 that runs its jobs on a Sheaf cluster: snakemake --profile DIRECTORY. See docs/remote-reference.md#workflow-engines.
 cluster: sheaf-submit.py
 cluster-status: sheaf-status.sh
 cluster-cancel: sheaf-cancel.sh

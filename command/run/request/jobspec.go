@@ -37,7 +37,7 @@ func (f *Jobspec) check(c *cobra.Command, targetFlags []string) (err error) {
 	}
 	if c.Flags().Changed("portable") {
 		return exit.Usagef("-portable does not work with a jobspec, whose state has secrets and jobs that run\n" +
-			"write the pipeline as a script: see docs/scripts.md")
+			"write the pipeline as a script: see docs/resume-reference.md#a-script-as-a-pipeline")
 	}
 	allowed := slices.Concat(jobspecFlags, sharedFlags, targetFlags)
 	c.LocalNonPersistentFlags().VisitAll(func(flag *pflag.Flag) {
