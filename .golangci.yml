@@ -65,7 +65,9 @@ linters:
           deny:
             - {pkg: github.com/sheaf-run/agent/data/source, desc: "splitting is pure: the listing comes as a value"}
         server:
-          files: ["${base-path}/server/**/*.go", "!**/server/simtest/*.go", "!**/server/leader/conflict/*_test.go"] # the last compare it with the merge
+          files: ["${base-path}/server/**/*.go", "!**/server/simtest/*.go",
+                  "!**/server/leader/conflict/*_test.go", # they compare it with the merge
+                  "!**/server/multiregion/relay/home.go"] # it passes uploads and results to other regions, which reach no client here
           list-mode: lax
           allow: [github.com/sheaf-run/agent/data/shard] # pure: the form of manifests, which runs are compared by
           deny:

@@ -181,8 +181,9 @@ func (x *result) openFile(ctx context.Context, want fileRange) (io.ReadCloser, e
 func (x *result) read(ctx context.Context, loc location, want fileRange) (io.ReadCloser, error) {
 	f, p, name := want.file, want.part, cmp.Or(want.part.Path, want.file.Path)
 	if loc.share != "" {
-		return asReader(x.readFromHome(ctx, loc, &wire.HomeInput{Whole: want.whole, File: &wire.ReadFileRequest{Partition: uint32(p.Partition),
-			Attempt: p.Attempt, Path: []byte(name), Offset: uint64(want.offset), Length: uint64(want.length)}}))
+		return asReader(x.readFromHome(ctx, loc, &wire.HomeInput{Whole: want.whole,
+			File: &wire.ReadFileRequest{Partition: uint32(p.Partition), Attempt: p.Attempt, Path: []byte(name),
+				Offset: uint64(want.offset), Length: uint64(want.length)}}))
 	}
 	if loc.attempt != p.Attempt {
 		return nil, sheaf.Unavailable.Errorf("partition %d of run %s was made again, and its result has changed", p.Partition, x.run).

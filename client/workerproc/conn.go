@@ -1,5 +1,5 @@
-// Package workerproc speaks with the process of a worker: a task that handles one partition after another. docs/drivers.md#workers describes
-// the protocol.
+// Package workerproc speaks with the process of a worker: a task that handles one partition after another. docs/drivers.md#workers
+// describes the protocol.
 //
 // A driver only starts and stops the process. The client has its four FIFOs: requests, replies, stdout and stderr. So a partition costs
 // no message to a driver, and whatever a worker printed before its reply can be read before the reply counts.

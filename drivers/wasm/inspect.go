@@ -113,7 +113,8 @@ func missingImport(module, name string) *fault {
 		f.hint = "the module is for the component model; " + f.hint
 	case module == "env" && (strings.HasPrefix(name, "__cxa_") || strings.HasPrefix(name, "_Unwind_")):
 		f.hint = "the module uses exceptions; " + exceptions.hint
-	case module == "env" && (strings.Contains(name, "emscripten") || strings.HasPrefix(name, "invoke_") || strings.HasPrefix(name, "__syscall_")),
+	case module == "env" &&
+		(strings.Contains(name, "emscripten") || strings.HasPrefix(name, "invoke_") || strings.HasPrefix(name, "__syscall_")),
 		module == "a": // as Emscripten shortens names
 		f.hint = "the module is for a browser, and needs Emscripten's JavaScript; build it with wasi-sdk instead"
 	case module == "wbg", strings.HasPrefix(module, "__wbindgen"), strings.HasSuffix(module, ".js"):

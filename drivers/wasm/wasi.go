@@ -58,7 +58,8 @@ func instantiateWASI(ctx context.Context, runtime wazero.Runtime, tmp *guestfs.T
 		return errno
 	})
 	poll := definitions["poll_oneoff"]
-	builder.NewFunctionBuilder().WithGoModuleFunction(withDeadlines(poll, definitions["clock_time_get"]), poll.ParamTypes(), poll.ResultTypes()).
+	builder.NewFunctionBuilder().
+		WithGoModuleFunction(withDeadlines(poll, definitions["clock_time_get"]), poll.ParamTypes(), poll.ResultTypes()).
 		Export("poll_oneoff")
 	if err := original.Close(ctx); err != nil {
 		return err

@@ -62,7 +62,8 @@ func BenchmarkWidth(b *testing.B) {
 		printf '#!/bin/sh\necho "$*" >> ~/calls; exec %s "$@"\n' $(command -v kubectl) > ../bin/kubectl; chmod +x ../bin/kubectl
 		PATH=~/bin:$PATH agent run "${user[@]}" -image busybox:1.37 -j 50 -sweep i=1..50 -- sleep 7777{i} & command=$!
 		await '[ $(pgrep -cf "^sleep 7777") = 50 ]'
-		peak=$(for p in $command $(pgrep -P $command -f unix-socket); do grep VmHWM /proc/$p/status; done | awk '{ s += $2 } END { print s }')
+		peak=$(for p in $command $(pgrep -P $command -f unix-socket); do grep VmHWM /proc/$p/status; done |
+			awk '{ s += $2 } END { print s }')
 		kill $command; wait $command || true; echo measured $peak $(wc -l < ~/calls)`)
 	var kib, calls float64
 	if _, err := fmt.Sscanf(out[strings.LastIndex(out, "measured"):], "measured %g %g", &kib, &calls); err != nil {

@@ -95,7 +95,8 @@ func TestSizeOfHelpers(t *testing.T) {
 func TestRulesForWorkers(t *testing.T) {
 	newTeam(t).run(`cat > ../small.yaml <<-'END'
 		{metadata: {labels: {app: heavy}, annotations: {container.apparmor.security.beta.kubernetes.io/task: unconfined}},
-		spec: {containers: [{resources: {requests: {cpu: 200m}}}], affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution:
+		spec: {containers: [{resources: {requests: {cpu: 200m}}}],
+		affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution:
 		[{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: heavy}}}]}}}}
 		END
 		kubectl label namespace $NAMESPACE pod-security.kubernetes.io/enforce-

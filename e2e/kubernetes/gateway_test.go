@@ -46,7 +46,7 @@ func (c *stallingConn) Read(b []byte) (int, error) {
 }
 
 // TestBehindGateway reaches the API as with Rancher: below a path, and with a token that is replaced during the run. The gateway also
-// refuses the first commands in the relay, and goes silent during the agent's upload.
+// rejects the first commands in the relay, and goes silent during the agent's upload.
 func TestBehindGateway(t *testing.T) {
 	needOwnCluster(t)
 	u, dir := newTeam(t), os.Getenv("SHEAF_TEST_CLUSTER")
@@ -54,7 +54,7 @@ func TestBehindGateway(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: "10.99.0.1:6443"})
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: "10.99.0.1"})
 	forward.Transport = &http.Transport{TLSClientConfig: &tls.Config{Certificates: []tls.Certificate{cert}, InsecureSkipVerify: true}}
 	tokenFile := filepath.Join(u.dir, "token")
 	harness.WriteFile(t, tokenFile, "first")

@@ -55,7 +55,8 @@ func newRegistry() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		isPull := strings.HasPrefix(r.UserAgent(), "containerd")
 		if repository, _, _ := strings.Cut(r.URL.Path, "/manifests/"); isPull && strings.HasPrefix(repository, "/v2/busy/") {
-			if first, _ := firstPulls.LoadOrStore(repository, time.Now()); repository != r.URL.Path && time.Since(first.(time.Time)) < 3*time.Second {
+			first, _ := firstPulls.LoadOrStore(repository, time.Now())
+			if repository != r.URL.Path && time.Since(first.(time.Time)) < 3*time.Second {
 				w.WriteHeader(http.StatusTooManyRequests)
 				return
 			}

@@ -63,7 +63,8 @@ func (u *team) addWebhook() *webhook {
 	u.t.Cleanup(server.Close)
 	ca, _ := json.Marshal(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
 	harness.WriteFile(u.t, u.dir+"/webhook.yaml", fmt.Sprintf(`---
-{apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration, metadata: {name: %[1]s}, webhooks: [{name: rules.sheaf.test,
+{apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration, metadata: {name: %[1]s},
+  webhooks: [{name: rules.sheaf.test,
   admissionReviewVersions: [v1], sideEffects: None, namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}},
   rules: [{operations: [CREATE], apiGroups: ["", batch], apiVersions: [v1], resources: [pods, jobs]}],
   clientConfig: {url: %[2]q, caBundle: %[3]s}}]}`, u.namespace, server.URL, ca))
@@ -103,8 +104,8 @@ team set-credentials plugin --exec-command ~/login --exec-api-version client.aut
 team set-context --current --user plugin
 `
 
-// TestStrictCluster runs from bucket to bucket over HTTPS, with a required label, an injected sidecar, a registry that is busy at first, and
-// an API that refuses the first pod.
+// TestStrictCluster runs from bucket to bucket over HTTPS, with a required label, an injected sidecar, a registry that is busy at first,
+// and an API that rejects the first pod.
 func TestStrictCluster(t *testing.T) {
 	needOwnCluster(t)
 	s3test.Install(t)
@@ -120,7 +121,8 @@ func TestStrictCluster(t *testing.T) {
 		h := u.addWebhook()
 		u.run("exits 5 run -image busybox:1.37 -- true", "a label is missing:", "team")
 		check(t, h, u.run("port=7071\n"+loginPlugin+strictSetup+`echo "$pod" > ../pod.yaml
-			copy -on kubernetes -kubectl "--kubeconfig '$HOME/Team Cluster/config' --as user" -pod ../pod.yaml -image $SHEAF_TEST_REGISTRY/busy/command:1
+			copy -on kubernetes -kubectl "--kubeconfig '$HOME/Team Cluster/config' --as user" -pod ../pod.yaml \
+				-image $SHEAF_TEST_REGISTRY/busy/command:1
 			echo $(wc -l < ~/logins) login`, append(want, "\n1 login")...))
 	})
 	t.Run("installed", func(t *testing.T) {

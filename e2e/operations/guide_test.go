@@ -108,11 +108,7 @@ func followBlocks(s *site, tasks []guideBlock, steps map[string]step) {
 				before(s)
 			}
 		}
-		waits := steps[k.section].waits
-		if k.page == "own-ca.md" && k.section == "Regions" {
-			waits = ownCARegionWaits
-		}
-		for start, wait := range waits {
+		for start, wait := range steps[k.section].waits {
 			k.text = strings.ReplaceAll(k.text, "\n"+start, "\n{ "+wait+"\n} > /dev/null 2>&1\n"+start)
 		}
 		k.run(s)

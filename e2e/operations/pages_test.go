@@ -28,7 +28,8 @@ type pageSetup struct {
 // pageSetups has the pages that need an environment. All others start on a machine with only the binary.
 var pageSetups = func() map[string]pageSetup {
 	all := map[string]pageSetup{}
-	for _, part := range []map[string]pageSetup{startPages, jobPages, standingPages, commandPages, remotePages, clusterPages, referencePages} {
+	parts := []map[string]pageSetup{startPages, jobPages, standingPages, commandPages, remotePages, clusterPages, referencePages}
+	for _, part := range parts {
 		maps.Copy(all, part)
 	}
 	return all

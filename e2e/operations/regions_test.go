@@ -32,7 +32,7 @@ func TestRegionsWithOwnCAs(t *testing.T) {
 		}
 	})
 	s.run(desk, harness.ReadFile(t, "testdata/two-clusters.sh"))
-	followSections(s, ownCAFile, map[string]step{"Regions": {before: startRunsInBoth, after: checkRunsSurvived}})
+	followSections(s, ownCAFile, map[string]step{"Regions": {before: startRunsInBoth, waits: ownCARegionWaits, after: checkRunsSurvived}})
 	for _, m := range regionMachines {
 		s.run(m.name, "systemctl stop sheaf")
 	}

@@ -8,5 +8,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.Suite{Root: true, OwnNetwork: true, Containerd: true, Tools: []string{"vde_switch", "wirefilter"}, ProbeTimeout: 5 * time.Second}.Main(m)
+	harness.Suite{Root: true, OwnNetwork: true, Containerd: true, Tools: []string{"vde_switch", "wirefilter"},
+		ProbeTimeout: 5 * time.Second}.Main(m)
 }

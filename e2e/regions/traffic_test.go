@@ -88,7 +88,8 @@ func (m *meter) regionalJob(name, rest string) string {
 			writeFile(m.t, filepath.Join(dir, fmt.Sprint(i, ".log")), rand.Text())
 		}
 	}
-	return fmt.Sprintf("job %q {\nreuse = true\n%ssplit { glob = \"/**/*.log\" }\noutput \"out\" {}\n%s\n%s\n}", name, inputs, rest, allRegions)
+	return fmt.Sprintf("job %q {\nreuse = true\n%ssplit { glob = \"/**/*.log\" }\noutput \"out\" {}\n%s\n%s\n}",
+		name, inputs, rest, allRegions)
 }
 
 func (m *meter) changedFiles() {
@@ -142,7 +143,8 @@ func (m *meter) upload() {
 	for _, r := range s.Regions {
 		if !r.Home {
 			k := r.Partitions.Succeeded
-			m.check(fmt.Sprintf("%d of %d uploaded files: bytes for %s", k, uploadFiles, r.Name), bytes[r.Name], k*uploadedSize*12/10+packBytes)
+			m.check(fmt.Sprintf("%d of %d uploaded files: bytes for %s", k, uploadFiles, r.Name),
+				bytes[r.Name], k*uploadedSize*12/10+packBytes)
 		}
 	}
 }

@@ -80,7 +80,8 @@ func TestRegionOfLastRelease(t *testing.T) {
 
 func (c *cluster) putSecret(value string) {
 	c.T.Helper()
-	if _, err := c.Leader().API.PutSecret(c.T.Context(), "default", "key", api.SecretPut{Value: []byte(value), Jobs: []string{"*"}}); err != nil {
+	secret := api.SecretPut{Value: []byte(value), Jobs: []string{"*"}}
+	if _, err := c.Leader().API.PutSecret(c.T.Context(), "default", "key", secret); err != nil {
 		c.T.Fatal(err)
 	}
 }

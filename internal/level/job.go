@@ -93,7 +93,8 @@ func regionalFeature(j *sheaf.Job) string {
 		return "modules with an input at /lib or /usr"
 	case j.Publish.IsSelective():
 		return "jobs that publish only some outputs"
-	case j.Templated && slices.ContainsFunc(j.StartReferences(), func(r sheaf.StartReference) bool { return r.Name == sheaf.RegionReference }):
+	case j.Templated &&
+		slices.ContainsFunc(j.StartReferences(), func(r sheaf.StartReference) bool { return r.Name == sheaf.RegionReference }):
 		return "jobs with ${job.region}"
 	case j.Multiregion != nil && j.Reuse:
 		return "runs over several regions with reuse"

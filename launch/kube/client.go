@@ -144,7 +144,8 @@ func (c *client) remove(ctx context.Context, resource string, names ...string) e
 
 // killPods deletes the pods of a group, and gives them only a second to exit.
 func (c *client) killPods(ctx context.Context, group string) error {
-	return c.call(ctx, http.MethodDelete, "pods", url.Values{"labelSelector": {groupLabel + "=" + group}, "gracePeriodSeconds": {"1"}}, nil, nil)
+	query := url.Values{"labelSelector": {groupLabel + "=" + group}, "gracePeriodSeconds": {"1"}}
+	return c.call(ctx, http.MethodDelete, "pods", query, nil, nil)
 }
 
 func (c *client) listPods(ctx context.Context, group string) ([]podStatus, error) {

@@ -193,8 +193,8 @@ func (t *template) newUserProbe(name, image, pullSecret, user string) object {
 // newWorker returns a pod for the tasks of a shape. Only the helper that brings the agent sees the Secret with the token.
 func (t *template) newWorker(s *shapeSetup) object {
 	name, settings := sheaf.WithRevision(randomName(t.workerGroup()), t.pool.Revision), t.newSettings(s)
-	script := fmt.Sprintf("umask 0; cat /join/token > %s; cat /join/config > %s; mkdir %[3]s; cat /join/roots > %[3]s/all.pem; mkdir -p %[3]s",
-		pod.TokenFile, pod.ConfigFile, pod.RootsDir)
+	script := fmt.Sprintf("umask 0; cat /join/token > %s; cat /join/config > %s; "+
+		"mkdir %[3]s; cat /join/roots > %[3]s/all.pem; mkdir -p %[3]s", pod.TokenFile, pod.ConfigFile, pod.RootsDir)
 	mounts := list{object{"name": "sheaf-shm", "mountPath": "/dev/shm"}}
 	for i, m := range s.Shape.Mounts {
 		script += " " + pod.MountDir(i)

@@ -62,7 +62,8 @@ func TestPlan(t *testing.T) {
 func TestMerge(t *testing.T) {
 	base := object{"containers": list{object{"name": "task", "env": list{"a"}, "limits": object{"cpu": 1, "memory": 2}}},
 		"volumes": list{"own"}}
-	patch := object{"containers": list{object{"name": "task", "env": list{"b"}, "limits": object{"cpu": 4}}}, "volumes": list{"theirs"}, "priority": 1}
+	patch := object{"containers": list{object{"name": "task", "env": list{"b"}, "limits": object{"cpu": 4}}},
+		"volumes": list{"theirs"}, "priority": 1}
 	got, _ := json.Marshal(merge(base, patch))
 	const want = `{"containers":[{"env":["a","b"],"limits":{"cpu":4,"memory":2},"name":"task"}],"priority":1,"volumes":["own","theirs"]}`
 	if string(got) != want {

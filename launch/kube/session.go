@@ -179,8 +179,8 @@ func (s *session) supplyWorkers(ctx context.Context, t *template) (err error) {
 	return newWorkers(t).supply(ctx)
 }
 
-// awaitLeave has the workers leave in order, so that their tasks save their checkpoints. The idle workers of a command have nothing to save,
-// and their cluster ends with it.
+// awaitLeave has the workers leave in order, so that their tasks save their checkpoints. The idle workers of a command have nothing
+// to save, and their cluster ends with it.
 func (s *session) awaitLeave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.LeaveTimeout)
 	defer cancel()

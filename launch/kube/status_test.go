@@ -26,7 +26,8 @@ func TestOnlyOwnContainersCount(t *testing.T) {
 		{"Pending", running, noImage, `pending true, ended false, "ErrImagePull" ""`},
 	} {
 		var p podStatus
-		text := fmt.Sprintf(`{"status": {"phase": %q, "containerStatuses": [{"name": "mesh", "state": %s}, {"name": "task", "state": %s}]}}`,
+		text := fmt.Sprintf(`{"status": {"phase": %q,
+			"containerStatuses": [{"name": "mesh", "state": %s}, {"name": "task", "state": %s}]}}`,
 			c.phase, c.sidecar, c.task)
 		if err := json.Unmarshal([]byte(text), &p); err != nil {
 			t.Fatal(err)
@@ -40,7 +41,8 @@ func TestOnlyOwnContainersCount(t *testing.T) {
 // TestRestartingSidecar: a working pod was deleted after a minute.
 func TestRestartingSidecar(t *testing.T) {
 	var p podStatus
-	err := json.Unmarshal([]byte(`{"status": {"initContainerStatuses": [{"name": "logs", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}],
+	err := json.Unmarshal([]byte(`{"status": {"initContainerStatuses": [{"name": "logs",
+		"state": {"waiting": {"reason": "CrashLoopBackOff"}}}],
 		"phase": "Running", "containerStatuses": [{"name": "task", "state": {"running": {}}}]}}`), &p)
 	if err != nil || p.obstacle() != "" {
 		t.Errorf("got the obstacle %q and %v, want none", p.obstacle(), err)

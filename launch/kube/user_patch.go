@@ -85,7 +85,8 @@ func withoutHelpers(rules any) any {
 			copied[key] = withoutHelpers(value)
 		}
 		if selector, ok := rules["labelSelector"].(object); ok {
-			copied["labelSelector"] = merge(selector, object{"matchExpressions": list{object{"key": helperLabel, "operator": "DoesNotExist"}}})
+			noHelpers := object{"key": helperLabel, "operator": "DoesNotExist"}
+			copied["labelSelector"] = merge(selector, object{"matchExpressions": list{noHelpers}})
 		}
 		return copied
 	}

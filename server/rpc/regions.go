@@ -80,7 +80,8 @@ func (s *session) unsupported(r *state.Run) string {
 // describeShare turns the spec of a run into that of the region's share.
 func (s *session) describeShare(spec *wire.RunSpec, snap *state.Snapshot, r *state.Run) {
 	job := r.SharedJob(s.region, s.logLevel >= level.Shares)
-	spec.JobJson, spec.Created, spec.Epoch, spec.Paused = state.JobJSONAt(s.level, state.EncodeJob(job)), r.Created, snap.Epoch(), r.Paused()
+	spec.JobJson = state.JobJSONAt(s.level, state.EncodeJob(job))
+	spec.Created, spec.Epoch, spec.Paused = r.Created, snap.Epoch(), r.Paused()
 	spec.ManifestDigest = nil
 	if root := r.SharedRoot(s.region); spec.SplitAttempt > 0 && job.Splits() {
 		spec.ManifestDigest = root[:]

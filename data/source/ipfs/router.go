@@ -25,8 +25,8 @@ const (
 	maxRedirects = 3
 )
 
-// router sends the requests for blocks, and follows the redirects that are allowed. Each block is verified, so its host need not be trusted.
-// But a gateway must not be able to direct requests into the network of this machine.
+// router sends the requests for blocks, and follows the redirects that are allowed. Each block is verified, so its host need not be
+// trusted. But a gateway must not be able to direct requests into the network of this machine.
 type router struct {
 	isUsers   bool // the node serves only its own user
 	findProxy func(*url.URL) (*url.URL, error)
@@ -135,8 +135,8 @@ func (r *router) transportForRedirect(ctx context.Context, from, to, first *url.
 	return r.toPublic, nil
 }
 
-// isSubdomain reports whether a redirect leads from https://HOST/ipfs/CID to https://CID.ipfs.HOST: subdomain gateways give each CID its own
-// origin.
+// isSubdomain reports whether a redirect leads from https://HOST/ipfs/CID to https://CID.ipfs.HOST: subdomain gateways give each CID its
+// own origin.
 func isSubdomain(from, to *url.URL) bool {
 	label, ok := strings.CutSuffix(strings.ToLower(to.Hostname()), ".ipfs."+strings.ToLower(from.Hostname()))
 	samePort := to.Port() == from.Port() && to.Scheme == from.Scheme
@@ -147,7 +147,8 @@ func isSubdomain(from, to *url.URL) bool {
 // isPrivate reports whether a host has only private addresses. A public gateway could add one to its name.
 func isPrivate(ctx context.Context, u *url.URL) bool {
 	addresses := lookUp(ctx, u)
-	return len(addresses) > 0 && !slices.ContainsFunc(addresses, func(a netip.Addr) bool { return https.CheckAddress(a.Unmap(), false) == nil })
+	isPublic := func(a netip.Addr) bool { return https.CheckAddress(a.Unmap(), false) == nil }
+	return len(addresses) > 0 && !slices.ContainsFunc(addresses, isPublic)
 }
 
 // checkHost checks the addresses of a host. A name that only a proxy can resolve is left to that.

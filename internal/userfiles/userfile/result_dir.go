@@ -216,7 +216,8 @@ func CheckWritable(dir string) error {
 		case err != nil:
 			return sheaf.Invalid.Errorf("write the result to %q: %v", dir, err)
 		case !info.IsDir():
-			return sheaf.Invalid.Errorf("write the result to %q: %s is not a folder\nname a folder with -o; it need not exist", dir, ancestor)
+			return sheaf.Invalid.Errorf("write the result to %q: %s is not a folder\nname a folder with -o; it need not exist",
+				dir, ancestor)
 		case !IsWritable(ancestor):
 			return sheaf.Invalid.Errorf("write the result to %q: no permission to write to %s\nname another folder with -o", dir, ancestor)
 		}

@@ -93,8 +93,8 @@ func (h Home) readUpload(ctx context.Context, u *state.Upload, req *wire.HomeInp
 	if run == nil {
 		return sheaf.NotFound.Errorf("no node has pack %d", n)
 	}
-	return h.copyFile(ctx, node, &wire.ReadFileRequest{Run: string(run.ID), Attempt: 1, Output: pack.OutputName, Path: []byte(pack.FileName),
-		Offset: req.File.Offset, Length: req.File.Length}, out)
+	return h.copyFile(ctx, node, &wire.ReadFileRequest{Run: string(run.ID), Attempt: 1, Output: pack.OutputName,
+		Path: []byte(pack.FileName), Offset: req.File.Offset, Length: req.File.Length}, out)
 }
 
 func (h Home) readResult(ctx context.Context, r *state.Run, req *wire.HomeInput, out io.Writer) error {
@@ -114,7 +114,8 @@ func (h Home) readResult(ctx context.Context, r *state.Run, req *wire.HomeInput,
 func (h Home) readOutput(ctx context.Context, r *state.Run, req *wire.HomeInput, out io.Writer) error {
 	partition, origin, ok := int(req.File.Partition), state.Origin{}, false
 	if r.IsReduce(partition) {
-		origin, ok = state.Origin{Run: r, Partition: partition, Row: table.Row{Attempt: r.Reduce.Attempt, Node: r.Reduce.Node}}, r.Reduce.Done
+		row := table.Row{Attempt: r.Reduce.Attempt, Node: r.Reduce.Node}
+		origin, ok = state.Origin{Run: r, Partition: partition, Row: row}, r.Reduce.Done
 	} else if partition < r.Partitions.Len() {
 		origin, ok = h.Snapshot.Origin(r, partition)
 	}

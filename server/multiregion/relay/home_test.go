@@ -11,9 +11,12 @@ import (
 
 // TestRegionsReadOnlyWhatTheirShareNames: a region must not be able to browse the uploads and results of a home.
 func TestRegionsReadOnlyWhatTheirShareNames(t *testing.T) {
-	upload := func(content byte) *state.Upload { return state.NewUpload("default", bytes.Repeat([]byte{content}, 32), 1) }
+	upload := func(content byte) *state.Upload {
+		return state.NewUpload("default", bytes.Repeat([]byte{content}, 32), 1)
+	}
 	named, other, ofReduce := upload(1), upload(2), upload(3)
-	job := &sheaf.Job{Name: "j", Inputs: []sheaf.Input{{Name: "a", Source: named.URL}, {Name: "b", Source: sheaf.ResultURL("made", "public")}},
+	job := &sheaf.Job{Name: "j",
+		Inputs:      []sheaf.Input{{Name: "a", Source: named.URL}, {Name: "b", Source: sheaf.ResultURL("made", "public")}},
 		Reduce:      &sheaf.Reduce{Task: sheaf.Task{Files: []sheaf.JobFile{{Path: "f", Source: ofReduce.URL}}}},
 		Multiregion: &sheaf.Multiregion{Regions: []sheaf.RegionCount{{Name: "eu"}, {Name: "us"}}}}
 	spread := &state.Spread{Home: "eu"}
