@@ -59,7 +59,11 @@ func (a *API) checkRequest(r *http.Request) error {
 		isAllowed := kind == "application/json" || kind == formType && takesForm(r.Method, endpoint.Path) ||
 			kind == "application/octet-stream" && takesBytes(endpoint.Path) // a page's form cannot send this type either
 		if err != nil || !isAllowed {
-			return unsupportedMediaError("Content-Type", r.Header.Get("Content-Type"), "send application/json")
+			hint := "send application/json"
+			if kind == formType && takesForm(http.MethodPut, endpoint.Path) {
+				hint = "send the form with PUT"
+			}
+			return unsupportedMediaError("Content-Type", r.Header.Get("Content-Type"), hint)
 		}
 		if enc := r.Header.Get("Content-Encoding"); enc != "" {
 			return unsupportedMediaError("Content-Encoding", enc, "send the body uncompressed")
