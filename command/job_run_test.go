@@ -163,7 +163,8 @@ func TestResultDirExpandsHome(t *testing.T) {
 	}
 }
 
-// TestModuleGetsNoSecret: a module got every file that its arguments or variables happened to name.
+// TestModuleGetsNoSecret: a module got every file that its arguments or variables happened to name. The check never ended for
+// an absolute path.
 func TestModuleGetsNoSecret(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{"count.py", ".env", "notes.txt"} {
@@ -175,7 +176,7 @@ func TestModuleGetsNoSecret(t *testing.T) {
     env    = { NOTES = "notes.txt" }
     config {
       module = "https://modules.test/m.wasm"
-      args   = ["count.py", "--exclude", ".env"]
+      args   = ["count.py", "--exclude", ".env", "/out", "../.."]
     }
   }
 }`)

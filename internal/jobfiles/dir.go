@@ -96,7 +96,7 @@ func (d *Dir) withholds(name, glob string, guess bool) bool {
 	if d.IsOwn(name) {
 		return true
 	}
-	for p := name; p != "."; p = path.Dir(p) {
+	for p := name; p != path.Dir(p); p = path.Dir(p) {
 		if !guess && sheaf.PathWithin("/"+glob, "/"+globEscaper.Replace(p)) {
 			break
 		}

@@ -153,7 +153,7 @@ func (s *scriptSearch) tryFile(name string) error {
 		slices.ContainsFunc(s.mounts, func(dir string) bool {
 			return sheaf.PathWithin("/"+name, "/"+dir) || sheaf.PathWithin("/"+dir, "/"+name)
 		})
-	if isSkipped || s.hidesFromModule(name) || !filepath.IsLocal(name) || Index(s.task.Files, name) >= 0 {
+	if isSkipped || !filepath.IsLocal(name) || s.hidesFromModule(name) || Index(s.task.Files, name) >= 0 {
 		return nil
 	}
 	hostPath := cmp.Or(s.journals[name], s.linked.find(s.dir.Path, name))
