@@ -91,6 +91,16 @@ func TestSizeOfHelpers(t *testing.T) {
 		run -image busybox:1.37 -- echo admitted`, "admitted")
 }
 
+// TestVolumeAtTaskDirectory: the volume replaced /tmp, which was then neither emptied between tasks nor private to a pod.
+func TestVolumeAtTaskDirectory(t *testing.T) {
+	newTeam(t).run(`cat > ../small.yaml <<-'END'
+		{spec: {volumes: [{name: big, emptyDir: {}}], containers: [{resources: {requests: {cpu: 200m}},
+		volumeMounts: [{name: big, mountPath: /tmp}, {name: big, mountPath: /scratch}]}]}}
+		END
+		run -image busybox:1.37 -j 1 -sweep i=1..3 -- sh -c 'touch /tmp/f{i} /scratch/f{i}; echo sees /tmp/f* /scratch/f*'`,
+		"sees /tmp/f3 /scratch/f1 /scratch/f2 /scratch/f3")
+}
+
 // TestRulesForWorkers: the relay got the workers' label, and kept them off its node. An annotation for their container made it invalid.
 func TestRulesForWorkers(t *testing.T) {
 	newTeam(t).run(`cat > ../small.yaml <<-'END'

@@ -217,7 +217,7 @@ func (t *template) newWorker(s *shapeSetup) object {
 	worker = merge(worker, object{"metadata": object{"labels": object{shapeLabel: s.id}}, "spec": object{"volumes": list{
 		object{"name": "sheaf-join", "secret": object{"secretName": s.joinSecret}},
 		object{"name": "sheaf-shm", "emptyDir": object{"medium": "Memory"}}}}})
-	return merge(worker, t.workerPatch())
+	return merge(worker, t.workerPatch(s.Shape))
 }
 
 func (t *template) newSettings(s *shapeSetup) pod.Settings {

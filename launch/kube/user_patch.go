@@ -2,7 +2,12 @@ package kube
 
 import (
 	"maps"
+	"path"
+	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/pod"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // helperLabel marks the relay and the probes.
@@ -59,15 +64,34 @@ func (t *template) helperMetadata() object {
 }
 
 // workerPatch returns the user's patch. Its rules for placing workers beside other pods ignore the helpers, which have the same labels.
-func (t *template) workerPatch() object {
+func (t *template) workerPatch(shape sheaf.PodShape) object {
 	patch, spec := object{}, object{}
 	maps.Copy(patch, t.patch)
 	maps.Copy(spec, t.patchSpec())
 	for key, rules := range pick(spec, "affinity", "topologySpreadConstraints") {
 		spec[key] = withoutHelpers(rules)
 	}
+	containers, _ := spec["containers"].(list)
+	if i := indexOfEntry(containers, object{"name": taskContainer}); i >= 0 {
+		containers = slices.Clone(containers)
+		containers[i] = withoutTaskMounts(containers[i].(object), shape)
+		spec["containers"] = containers
+	}
 	patch["spec"] = spec
 	return patch
+}
+
+// withoutTaskMounts returns a copy of the user's container that mounts nothing at a task's own directories. The agent fills, collects and
+// empties them through its own volume, so a task would otherwise miss its inputs, lose its outputs, or see the /tmp of other tasks.
+func withoutTaskMounts(container object, shape sheaf.PodShape) object {
+	mounts, _ := container["volumeMounts"].(list)
+	container = maps.Clone(container)
+	container["volumeMounts"] = slices.DeleteFunc(slices.Clone(mounts), func(mount any) bool {
+		dir, _ := mount.(object)["mountPath"].(string)
+		dir = path.Join("/", dir)
+		return dir == pod.Root || slices.ContainsFunc(shape.Mounts, func(m sheaf.PodMount) bool { return m.Path == dir })
+	})
+	return container
 }
 
 // withoutHelpers returns a copy of rules in which no selector of pods matches a helper.
