@@ -66,10 +66,11 @@ func topLevelNames(content string) (names []string) {
 	return names
 }
 
-// writeFile writes a block to the file that the page names; later commands must use it.
+// writeFile writes a block to the file that the page names; later commands or jobs must use it.
 func (r *reader) writeFile(i int) {
 	b := r.blocks[i]
-	if b.file == "" || !r.mentionedLater(i, b.file) {
+	namesFile := func(later block) bool { return later.kind == "hcl" && strings.Contains(later.text, b.file) }
+	if b.file == "" || !r.mentionedLater(i, b.file) && !slices.ContainsFunc(r.blocks[i+1:], namesFile) {
 		r.s.t.Errorf("%s:%d: the preceding paragraph names no file that later commands use", b.page, b.line)
 		return
 	}
