@@ -25,7 +25,7 @@ const schemaPrefix = "#/components/schemas/"
 // requiredFields has the fields of request bodies that have no default, by schema. All others are optional, as a new one must be.
 var requiredFields = map[string]string{
 	"SubmitRequest": "job", "StandingRequest": "job", "PreviewRequest": "job", "ParseRequest": "hcl", "StandingCheck": "jobs",
-	"Job": "name task", "Task": "name driver", "Input": "name source mount", "Output": "name path", "JobFile": "path",
+	"Job": "name task", "Task": "name driver", "Input": "name source", "Output": "name", "JobFile": "path",
 	"Device": "name count", "TaskSecret": "name", "Setup": "command", "Reduce": "name task", "Publish": "to",
 	"Constraint": "attribute", "Affinity": "attribute", "ExitPolicy": "codes action",
 	"Rows": "columns", "Parameter": "name values", "Combine": "kind", "Over": "input",
