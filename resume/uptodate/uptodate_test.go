@@ -323,7 +323,7 @@ func TestItemChanges(t *testing.T) {
 			f.run(All, func(item string) { f.write(item, content+"1") })
 			f.check(os.Chmod("a.txt", 0o600))
 			f.check(os.Link("b.txt", "backup"))
-			f.wantResume("", "not repeating 1 item that")
+			f.wantResume("", "not repeating 1 item already changed")
 			f.write("a.txt", content+"2")
 			f.wantResume("a.txt ", "")
 			f.write("a.txt", content+"3")
