@@ -108,7 +108,7 @@ func leaderKilled(c *cluster, t *testing.T) {
 	leader.Spawn()
 	for _, p := range l.check() {
 		if p.Losses != 0 || p.Failures != 0 {
-			t.Errorf("partition %d: got %+v, want no failures or losses", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures or losses; the run's first: %s", p.Index, p, firstFailure(c, l.run))
 		}
 	}
 }

@@ -25,7 +25,9 @@ type column struct {
 
 const (
 	onLaptop = `run_on_target() { agent job run -local "$@"; }`
-	onHost   = `run_on_target() { agent job run -on ssh:local "$@"; }`
+	// onHost completes the user's PATH, except for other launchers: tasks on a host have no other directories.
+	onHost = `WORK=~/system; mkdir -p $WORK/bin; ln -s /usr/bin/* $WORK/bin; rm -f $WORK/bin/{apptainer,crun,docker,podman,runc}
+		run_on_target() { agent job run -on ssh:local "$@"; }`
 	// startCluster gives each script an agent of its own.
 	startCluster = `printf 'data_dir = "%s"\nserver { enabled = true }\nclient {\nenabled = true\ndrivers = %s\n%s\n}\n' \
 			~/data '["exec", "wasm", "containerd"]' "$BUCKET_BLOCK" > ../agent.hcl

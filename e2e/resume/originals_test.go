@@ -13,7 +13,7 @@ func TestOriginals(t *testing.T) {
 		large   = `truncate -s 1025M c/big; r() { agent run c/ -resume "$@" -- 'echo $$ 1<>{}/big; echo ran'; }; r; `
 	)
 	runScripts(t, map[string]script{
-		"pinned, with a file to touch": {line: editDir + "r -rerun; cat c/a", stdout: "x1\n", want: `changed: "c/a"`},
+		"pinned, with a file to touch": {line: editDir + "r -rerun; cat c/a", stdout: "x1\n", want: `changed by a task: "c/a"`},
 		"copied once": {line: editDir + "for n in d e; do echo >c/$n; r; done; cat c/a .sheaf-replaced-*/c/a",
 			stdout: "xxx1\nx1\n"},
 		"no copy in a dry run": {line: editDir + "echo >c/d; r -dry-run >/dev/null; ls -A",
