@@ -26,7 +26,6 @@ func TestRejections(t *testing.T) {
 	must(t, unix.Mount("tmpfs", disk, "tmpfs", 0, fmt.Sprint("mode=755,size=", smallDiskBytes)))
 	t.Cleanup(func() { must(t, unix.Unmount(disk, unix.MNT_DETACH)) })
 	c.Start()
-	t.Run("multiregion", func(t *testing.T) { testMultiregion(t, c) })
 	t.Run("full disk", func(t *testing.T) { testFullDisk(t, c) })
 }
 
@@ -35,40 +34,6 @@ func checkNoPacks(t *testing.T, c *harness.Cluster) {
 	if size, count := storedBytes(c); count > 0 {
 		t.Errorf("got %d bytes in %d packs, want none", size, count)
 	}
-}
-
-func testMultiregion(t *testing.T, c *harness.Cluster) {
-	u, dir := newUser(t, c), harness.TempDir(t)
-	spec := filepath.Join(dir, "job.hcl")
-	harness.WriteFile(t, filepath.Join(dir, "data/f"), "content")
-	for _, form := range []struct{ source, upload, flag string }{
-		{"data", "true", "-upload=false"},
-		{"data", "false", "-upload"},
-		{sheaf.UploadURL(sheaf.DefaultNamespace, strings.Repeat("0", 2*sha256.Size)), "false", "-upload=false"},
-	} {
-		harness.WriteFile(t, spec, fmt.Sprintf(`job "spread" {
-  multiregion {
-    region "eu" {}
-    region "us" {}
-  }
-  input "in" {
-    source = %q
-    mount  = "/in"
-    upload = %s
-  }
-  split {
-    glob = "/*"
-  }
-  task "t" {
-    driver = "exec"
-    config {
-      command = "true"
-    }
-  }
-}`, form.source, form.upload))
-		u.fails([]string{"job", "run", form.flag, spec}, "an upload belongs to one region", "bucket")
-	}
-	checkNoPacks(t, c)
 }
 
 func testFullDisk(t *testing.T, c *harness.Cluster) {

@@ -20,7 +20,7 @@ def test_edits_in_place_are_not_repeated(items, capsys):
     assert run(2) == run(2) == ["400", "400"]
     write("b", "80")
     assert run(4) == ["400", "20"]
-    assert 'already changed: "a"\n' in capsys.readouterr().err
+    assert 'already changed by a task: "a"\n' in capsys.readouterr().err
 
 
 def test_edit_in_place_is_not_repeated_for_a_changed_file():
