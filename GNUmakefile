@@ -137,7 +137,7 @@ generate: $(TOOLS)/protoc-gen-go ## regenerate all generated code
 	$(GO) generate ./...
 
 site: ## build the manual as a site with a search, in bin/site; serve that with `python3 -m http.server -d bin/site`
-	@tools/install-missing mkdocs python:material=mkdocs-material
+	@tools/install-missing mkdocs /usr/share/doc/mkdocs-material/copyright=mkdocs-material
 	PYTHONDONTWRITEBYTECODE=1 mkdocs build --quiet --strict -f tools/site/mkdocs.yml
 
 command-reference: ## write docs/command-reference.md from the help texts
