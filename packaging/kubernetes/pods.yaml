@@ -12,7 +12,8 @@ data:
   # The first pool. Change it later with `agent pool apply`.
   pool.hcl: |
     pool "pods" {
-      max = 20
+      max  = 20
+      idle = "1m" # a pod starts in seconds, and an idle one keeps its memory from other teams
       node { # the largest pod
         cores  = 16
         memory = "64GiB"
