@@ -58,7 +58,7 @@ func TestForeignRequestsAreRejected(t *testing.T) {
 
 // TestPostedFormNamesTheMethod: curl -F uses POST, and the hint said to send JSON.
 func TestPostedFormNamesTheMethod(t *testing.T) {
-	r, w := httptest.NewRequest("POST", "http://127.0.0.1:7610/v1/jobs", strings.NewReader("--b--")), httptest.NewRecorder()
+	r, w := httptest.NewRequest(http.MethodPost, "http://127.0.0.1:7610/v1/jobs", strings.NewReader("--b--")), httptest.NewRecorder()
 	r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
 	bareAPI().Handler().ServeHTTP(w, r)
 	if w.Code != http.StatusUnsupportedMediaType || !strings.Contains(w.Body.String(), "with PUT") {
