@@ -45,14 +45,10 @@ linters:
         sheaf:
           files: ["${base-path}/sheaf/*.go", "!$test"]
           list-mode: lax
-          allow:
-            - github.com/sheaf-run/agent/internal/schemes
-            - github.com/sheaf-run/agent/internal/subpath
-            - github.com/sheaf-run/agent/internal/ellipsis
-            - github.com/sheaf-run/agent/internal/toolpath
+          allow: [github.com/sheaf-run/agent/sheaf/]
           deny:
             - pkg: github.com/sheaf-run/agent
-              desc: the domain imports nothing of ours but two tables, and functions on paths and text
+              desc: the domain imports nothing of ours but its own tables
         scheduler:
           files: ["${base-path}/server/scheduler/*.go", "!$test"]
           list-mode: lax

@@ -22,7 +22,7 @@ export GOFLAGS := $(strip $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS)
 TEST_ENV := SHEAF_ENGINE=none
 # `make lint` vets the tests. With empty caches on a slow machine, e2e/upgrade takes 45 minutes: it first builds each release.
 TEST_FLAGS := -tags $(TAGS) -ldflags=-w -vet=off -timeout 75m
-# The seed of all property and history tests; see internal/seeded. Go's test cache does not see it.
+# The seed of all property and history tests; see internal/testkit/seeded. Go's test cache does not see it.
 export RAPID_SEED ?= 1
 ifneq ($(RAPID_SEED),1)
 TEST_FLAGS += -count 1
@@ -69,10 +69,10 @@ $(TOOLS)/nfpm: tools/packaging/go.mod
 	cd tools/packaging && $(GO) build -o $@ github.com/goreleaser/nfpm/v2/cmd/nfpm
 
 demo: build ## run a real job on real files and check its result; needs no root
-	@$(GO) run ./e2e/demo -agent bin/agent
+	@$(GO) run ./e2e/cmd/demo -agent bin/agent
 
 # The tiers of tests. The longest suites come first, so that no core is idle while the last one runs.
-BASIC_SUITES  := ./e2e/run ./e2e/stored ./e2e/harness ./e2e/mutation ./e2e/plot ./e2e/port ./e2e/report ./e2e/strictshell
+BASIC_SUITES  := ./e2e/run ./e2e/stored ./e2e/rig/harness ./e2e/cmd/mutation ./e2e/rig/plot ./e2e/rig/port ./e2e/cmd/report ./e2e/rig/strictshell
 LONGEST_SUITES := ./e2e ./e2e/cluster ./e2e/regions ./e2e/upgrade ./e2e/operations ./e2e/resume ./e2e/remote ./e2e/ssh \
                  ./e2e/jobs ./e2e/buckets ./e2e/containers ./e2e/pipelines ./drivers/containerd ./e2e/pools ./e2e/python
 SYSTEM_SUITES  = $(LONGEST_SUITES) $(filter-out $(BASIC_SUITES) $(LONGEST_SUITES),$(filter ./e2e/% ./server/simtest%,$(PACKAGES)))
@@ -116,7 +116,7 @@ explore: system-tools ## run the property and history tests with a new seed or S
 CURRENT_SUITES := ./e2e/containers ./e2e/ssh ./e2e/resume ./drivers/containerd ./e2e/pools ./e2e/run ./drivers/trace ./launch
 NEWEST_PYTHON  := 3.15
 current-test: system-tools ## test containers, SSH, Slurm, agent run and tracing on Debian's testing, and the newest Python; needs micromamba
-	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS='containerd runc crun docker podman' e2e/current/with-testing \
+	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS='containerd runc crun docker podman' e2e/rig/current/with-testing \
 	  $(RUN_TESTS) "$(SUITE_FLAGS)" "$(CURRENT_SUITES)"
 	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS=apptainer e2e/pools/with-conda apptainer apptainer $(RUN_TESTS) "$(SUITE_FLAGS)" ./e2e/containers
 	@$(AS_ROOT) e2e/pools/with-conda python$(NEWEST_PYTHON) 'python=$(NEWEST_PYTHON) cloudpickle tqdm pytest numpy joblib' \
@@ -195,8 +195,8 @@ backfill-test: test-tools ## backfill a year of examples/daily on a real cluster
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e -run TestDailyBackfill -long
 
 CONCURRENT := ./agent ./api ./client/... ./command/... ./data/bucket ./data/cache ./data/output/store ./data/source/s3 \
-              ./drivers/exec ./drivers/plugin ./drivers/trace ./internal/deps ./internal/federation ./internal/gossip \
-              ./internal/membership ./internal/stall ./internal/tunnel ./server ./server/consensus ./server/dispatch \
+              ./drivers/exec ./drivers/plugin ./drivers/trace ./userfiles/deps ./internal/network/federation ./internal/network/gossip \
+              ./internal/network/membership ./internal/stall ./internal/network/tunnel ./server ./server/consensus ./server/dispatch \
               ./server/gateway ./server/leader/... ./server/multiregion/... ./server/rpc
 race-test: system-packages $(TOOLS)/versitygw ## run the concurrent packages, and a cluster under faults, with the race detector; takes about half an hour
 	$(AS_ROOT) CGO_ENABLED=1 tools/private-tmp $(GO) test $(TEST_FLAGS) -race $(CONCURRENT)
@@ -217,8 +217,8 @@ recipes-test: system-packages ## follow docs/recipes.md with the real programs, 
 	$(AS_ROOT) e2e/operations/with-real-programs $(LONG_TEST) -timeout 30m ./e2e/operations -run 'TestRecipes|TestRealJobs|TestOneLiners'
 
 windows-test: build system-packages ## run the Windows command line under Wine, against a local agent and an SSH host; takes minutes
-	@./e2e/wine/install
-	$(AS_ROOT) $(GO) run ./e2e/wine -agent bin/agent
+	@./e2e/cmd/wine/install
+	$(AS_ROOT) $(GO) run ./e2e/cmd/wine -agent bin/agent
 
 cluster-test: system-packages ## test three servers and five clients under every fault; takes 45 minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 4h ./e2e/cluster -long -logs $(CURDIR)/bin/logs
@@ -283,7 +283,7 @@ BASE ?= HEAD
 SEED ?= 1
 TIME ?= 30m
 mutation-test: ## list changes of the lines since BASE that their package's tests miss; PATHS, SEED and TIME choose the sample
-	env $(TEST_ENV) $(GO) run ./e2e/mutation -base $(BASE) -seed $(SEED) -time $(TIME) -test-flags '$(TEST_FLAGS)' $(PATHS)
+	env $(TEST_ENV) $(GO) run ./e2e/cmd/mutation -base $(BASE) -seed $(SEED) -time $(TIME) -test-flags '$(TEST_FLAGS)' $(PATHS)
 
 ipfs-test: system-packages ## make thumbnails of 10,000 images from a real Kubo, and count the requests; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/jobs -long -run TestThumbnailsOfCID
@@ -317,11 +317,11 @@ $(TOOLS)/containerd-%/containerd: tools/containerd-%/go.mod
 	cd tools/containerd-$* && $(GO) build -trimpath -tags 'no_btrfs no_cri no_zfs no_aufs' -ldflags '-s -w' -o $(@D)/ tool
 
 bench-peers: ## install the Debian packages that make bench compares with
-	@./e2e/bench/install-peers
+	@./e2e/cmd/bench/install-peers
 
 bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes one to two hours
-	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg -network-plot docs/network.svg \
+	$(GO) run ./e2e/cmd/bench -agent bin/agent -plot docs/bench.svg -network-plot docs/network.svg \
 	  -only start,latency,wasm,compute,exec,peers,mock,sizes,fair,runs,local,run,done,nfs,workers,python,grid,joblib,previous,width,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,network,direct,fastlinks,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
-	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,agents,failover,submit,table,standing,chains,days,page,reuse
+	$(GO) run ./e2e/cmd/bench -agent bin/agent -only split,fleet,agents,failover,submit,table,standing,chains,days,page,reuse

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/port"
-	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/pki"
-	"github.com/sheaf-run/agent/internal/pki/pkitest"
+	"github.com/sheaf-run/agent/e2e/rig/port"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/pki"
+	"github.com/sheaf-run/agent/internal/network/pki/pkitest"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/consensus"
 )

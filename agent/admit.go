@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sheaf-run/agent/internal/membership"
-	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/network/membership"
+	"github.com/sheaf-run/agent/internal/network/pki"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/admission"

@@ -5,8 +5,8 @@ package agent
 import (
 	"github.com/sheaf-run/agent/client"
 	"github.com/sheaf-run/agent/data/source/s3"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // sources adds the configured remote sources (S3, HTTPS, IPFS) and their cache to the client's configuration.

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/pki"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

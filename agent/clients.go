@@ -16,10 +16,10 @@ import (
 	"github.com/sheaf-run/agent/client"
 	"github.com/sheaf-run/agent/client/fingerprint"
 	"github.com/sheaf-run/agent/drivers/schema"
-	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/localexec"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/membership"
-	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/network/membership"
+	"github.com/sheaf-run/agent/internal/network/pki"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/needs"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

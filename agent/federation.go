@@ -13,9 +13,9 @@ import (
 
 	"github.com/sheaf-run/agent/agent/audit"
 	"github.com/sheaf-run/agent/agent/httpapi"
-	"github.com/sheaf-run/agent/internal/federation"
-	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/network/federation"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/pki"
 	"github.com/sheaf-run/agent/server/multiregion/link"
 	"github.com/sheaf-run/agent/sheaf"
 )

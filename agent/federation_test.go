@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/pki"
-	"github.com/sheaf-run/agent/internal/pki/pkitest"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/pki"
+	"github.com/sheaf-run/agent/internal/network/pki/pkitest"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/pki"
-	"github.com/sheaf-run/agent/internal/pki/pkitest"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/pki"
+	"github.com/sheaf-run/agent/internal/network/pki/pkitest"
 )
 
 func TestNotReadyWithExpiredCertificate(t *testing.T) {

@@ -12,14 +12,14 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/port"
-	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/e2e/rig/port"
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/membership"
-	"github.com/sheaf-run/agent/internal/pki"
-	"github.com/sheaf-run/agent/internal/pki/pkitest"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/membership"
+	"github.com/sheaf-run/agent/internal/network/pki"
+	"github.com/sheaf-run/agent/internal/network/pki/pkitest"
+	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/sheaf-run/agent/agent/audit"
 	"github.com/sheaf-run/agent/internal/engine"
-	"github.com/sheaf-run/agent/internal/tunnel"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/tunnel"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/gateway"
 	"github.com/sheaf-run/agent/sheaf"
 )

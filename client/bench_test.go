@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // BenchmarkMock measures the client's overhead per execution: durable records and a driver process, with a

@@ -20,7 +20,7 @@ import (
 	"github.com/sheaf-run/agent/client/statedb"
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/durable"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/client/scratch"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // newDiskGC returns the garbage collector for the data directory's disk.

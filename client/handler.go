@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/client/devices"
 	"github.com/sheaf-run/agent/client/executor"
 	"github.com/sheaf-run/agent/client/fingerprint"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

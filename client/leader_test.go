@@ -17,9 +17,9 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/mock"
 	"github.com/sheaf-run/agent/drivers/plugin"
-	"github.com/sheaf-run/agent/internal/inconclusive"
-	"github.com/sheaf-run/agent/internal/leaktest"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/leaktest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // TestLimitsOfTasks: the node knows whether the kernel will limit its tasks, and the log says what an agent without

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // TestExpectedOutputs: a client checks the outputs that the log places on it, and reports the missing ones

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/data/source/https"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"github.com/sheaf-run/agent/client/statedb"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -27,8 +27,8 @@ import (
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/drivers/oomscore"
-	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

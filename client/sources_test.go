@@ -5,7 +5,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/data/source/httpio"
-	"github.com/sheaf-run/agent/internal/schemes"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 func TestEverySchemeHasOpener(t *testing.T) {
@@ -15,7 +15,7 @@ func TestEverySchemeHasOpener(t *testing.T) {
 	}
 	for _, s := range schemes.All {
 		if s.Name != "file" && sources.Others[s.Name] == nil {
-			t.Errorf("got no opener for %s://, want one for each row in internal/schemes", s.Name)
+			t.Errorf("got no opener for %s://, want one for each row in sheaf/schemes", s.Name)
 		}
 	}
 }

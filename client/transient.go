@@ -16,9 +16,9 @@ import (
 	"github.com/sheaf-run/agent/client/devices"
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/executor"
-	"github.com/sheaf-run/agent/internal/tunnel"
+	"github.com/sheaf-run/agent/internal/network/tunnel"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

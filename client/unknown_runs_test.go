@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // TestUnknownRunsAreKept: a client keeps the results of a run that the servers do not know, and deletes those of

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/data/dialect"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // maxBootstrapFile limits the file with the secret of the first token, in bytes.

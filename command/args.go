@@ -12,7 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // normalizeArgs rewrites -flag as --flag, because both mean the same here, while pflag would read -output=x as -o with the

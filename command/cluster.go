@@ -10,7 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/membership"
+	"github.com/sheaf-run/agent/internal/network/membership"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

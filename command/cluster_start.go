@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/membership"
+	"github.com/sheaf-run/agent/internal/network/membership"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"

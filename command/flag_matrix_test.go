@@ -20,9 +20,9 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/drivers/schema"
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // flagSamples has a value for each flag of the commands that take a job or a run. A boolean flag needs none.

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 )
 
 func gossipKeygen(ui *output.UI) *cobra.Command {

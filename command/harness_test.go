@@ -18,8 +18,8 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/drivers/builtin"
-	"github.com/sheaf-run/agent/internal/inconclusive"
-	"github.com/sheaf-run/agent/internal/leaktest"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/leaktest"
 	"github.com/sheaf-run/agent/jobspec"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 func inputUpload(e *env) *cobra.Command {

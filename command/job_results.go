@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/data/output/result"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // flatHelp describes -flat.

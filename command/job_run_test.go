@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // TestCommandOrJobspec: a command after -- is a program, unless it is the name of a jobspec.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // splitFlags has the flags for each kind of split.

@@ -19,10 +19,10 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/jobspec/bacalhau"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 func newBuilder(e *env) *flagjob.Builder {

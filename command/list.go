@@ -15,7 +15,6 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -243,7 +242,7 @@ func (l list[T]) print(ctx context.Context, client *api.Client, value any, items
 func withParams(rows [][]string, column int, params func(row int) *sheaf.Params) [][]string {
 	cells, found := []string{"PARAMETERS"}, false
 	for i := range len(rows) - 1 {
-		cells = append(cells, ellipsis.Shorten(params(i).String(), output.MaxRowBytes))
+		cells = append(cells, sheaf.Shorten(params(i).String(), output.MaxRowBytes))
 		found = found || params(i) != nil
 	}
 	if !found {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/job/localagent"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

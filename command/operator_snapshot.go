@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 func snapshotSave(e *env) *cobra.Command {

@@ -16,7 +16,6 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -44,7 +43,7 @@ func partitionList(e *env) *cobra.Command {
 					row := partitionRow(p)
 					if p.Row != nil {
 						table.AddColumn(len(row), "ROW")
-						row = append(row, ellipsis.Shorten(p.Row.String(), output.MaxRowBytes))
+						row = append(row, sheaf.Shorten(p.Row.String(), output.MaxRowBytes))
 					}
 					if err := table.Add(p, strconv.Itoa(p.Index), row...); err != nil {
 						return err

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/checkout"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 func partitionCheckout(e *env) *cobra.Command {

@@ -17,12 +17,12 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/network/tunnel"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/tunnel"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/launch"
 	"github.com/sheaf-run/agent/launch/kube"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // launchTokenTTL is the lifetime of the join tokens that a launcher creates. One that it has passed on is valid for at least a day.

@@ -19,8 +19,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/localagent"
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // finishedRun is the run with which a recorder responds to every submission.

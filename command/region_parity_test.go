@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // TestCommandsOverRegions: commands give the same answers as in one region, or report the difference. The home is us.

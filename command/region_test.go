@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/port"
+	"github.com/sheaf-run/agent/e2e/rig/port"
 )
 
 // startRegions runs an agent in each of the regions eu and us, and points the environment at us.

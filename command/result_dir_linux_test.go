@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // TestCommandsKeepTheUsersFiles guards against commands that replaced the user's files, erased a result, or read their own.

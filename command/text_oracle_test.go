@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/seeded"
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // trickyFragments have a meaning in a shell, in HCL, in JSON, in a table or in a template, or look like another text.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/pki"
 )
 
 // createFiles runs a command that creates files in dir, and returns their names.

@@ -11,13 +11,13 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/subpath"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/resume/uptodate"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // maxExplainedNames is how many files or changes `agent why` names in a line.

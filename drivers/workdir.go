@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // WorkingDir describes the mounts in an execution's working directory.

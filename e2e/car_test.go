@@ -12,7 +12,7 @@ import (
 	"github.com/ipfs/go-cid"
 	"github.com/ipld/go-car/v2/storage"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // TestContentAddressed: a directory is packed into a CAR file with a CID, and read by path from that file and from a

@@ -16,9 +16,9 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/internal/needs"
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 )
 
 var checkoutSeed = flag.Uint64("checkout-seed", 1, "seed of TestCheckoutRepeatsPartition")

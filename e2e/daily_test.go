@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/data/publish"
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/s3test"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

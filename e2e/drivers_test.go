@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // TestDriversAgree runs the demo's job on a part of Go's source, or with -long on all of it, with each driver and several batch sizes: the
@@ -26,7 +26,7 @@ func TestDriversAgree(t *testing.T) {
 	}
 	source := filepath.Join(strings.TrimSpace(string(root)), harness.Scale("src/crypto", "src"))
 	minFiles := harness.Scale(400, 5000) // for a meaningful comparison
-	native := buildProgram(t, "./demo/linecount")
+	native := buildProgram(t, "./cmd/demo/linecount")
 	program, err := os.ReadFile(native)
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ job "linecount" {
 		needs.Root(t) // for its mounts
 		compare(t, "exec", "7,1000", `command = "`+native+`"`)
 	})
-	compare(t, "wasm", "7,1000", `module = "`+buildWasm(t, "./demo/linecount")+`"`)
+	compare(t, "wasm", "7,1000", `module = "`+buildWasm(t, "./cmd/demo/linecount")+`"`)
 	t.Run("containerd", func(t *testing.T) {
 		// A container takes as long as dozens of programs. `make e2e-single` starts one for each file.
 		compare(t, "containerd", "70,1000", `image = "docker-archive:`+imageArchive(t, linecount)+`"`)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // gatedRows logs each task in the directory %[1]s. The slow ones wait there for the file "gate", which reuse must not compare.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestOneFilePerProgram: each file of a directory reaches a program of its own, whatever its name is: with root, without, and in a

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestPipelineEnvInContainer: -env reaches a container, and another value runs it again. The image keeps its PATH.

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestRanges: HTTP clients can read parts of a result's file, which its digest identifies. Ranges outside the file are

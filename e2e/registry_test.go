@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestRegistryLimit: the node's mirror and credential helper are used. At a rate limit a run takes the node's copy with a warning, and a

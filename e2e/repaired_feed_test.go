@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // feedPipeline copies a feed through two steps. The third fails unless it has a number. Each logs its day in the directory %[1]s.

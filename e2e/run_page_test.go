@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // TestRunServesPage: with -ui, a local run can be watched while it runs and after it has failed, at one address. Ctrl-C then ends the

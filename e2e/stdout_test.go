@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestLargeLogs: 20 MB of stdout from one partition, or 100 MB with -long, and many files from another arrive byte for byte. If a stderr

@@ -10,7 +10,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/sheaf-run/agent/e2e/s3test"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
 )
 
 // TestVersionsOfObjects: in a versioned bucket, objects that are overwritten or deleted between the split and the tasks

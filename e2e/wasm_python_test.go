@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestWasmPython runs examples/wasm/python.hcl with the CPython that e2e/wasm-python has built in SHEAF_TEST_WASM_PYTHON.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // workspaceJob has three batches, which run in turn in one slot. The first attempt at the second one fails after doing its worst.

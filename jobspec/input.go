@@ -3,8 +3,8 @@ package jobspec
 import (
 	"fmt"
 
-	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 // input reads an input block.

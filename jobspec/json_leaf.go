@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -65,7 +64,7 @@ func (r *jsonReader) leaf(s *jsonScanner, path string, v reflect.Value) {
 // shorten limits a value in a message.
 func shorten(s string) string {
 	const limit = 40
-	return ellipsis.Shorten(s, limit)
+	return sheaf.Shorten(s, limit)
 }
 
 // jsonKind describes the expected JSON value for a Go type.

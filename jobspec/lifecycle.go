@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/cron"
-	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 // The blocks that control a run's lifecycle: when it starts, and what happens to its outputs.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 // cleanPath returns p without redundant parts ("//", "/./", a slash at the end). It does not change relative paths and

@@ -6,7 +6,7 @@ import (
 
 	"github.com/agext/levenshtein"
 
-	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Nearest returns the known name that was probably meant, or "" if none is similar: at most a third of the letters may
@@ -40,5 +40,5 @@ func didYouMean(name string, known []string) string {
 // quoted returns s in quotes for a message. It shortens long text and escapes control characters.
 func quoted(s string) string {
 	const limit = 80
-	return `"` + escapeControl(ellipsis.Shorten(s, limit)) + `"`
+	return `"` + escapeControl(sheaf.Shorten(s, limit)) + `"`
 }

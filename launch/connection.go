@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/network/tunnel"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

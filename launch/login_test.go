@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // firstLogin returns the settings that ssh derives from a user's configuration and from the arguments of the first login to a host.

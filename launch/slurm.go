@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // Slurm is the launcher that submits one batch job for each node. All jobs are named after the group, and a launch after its job's ID.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/server/consensus"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 )
 
 func TestDecideBootstrap(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/sheaf"
 )

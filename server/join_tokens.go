@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/tunnel"
+	"github.com/sheaf-run/agent/internal/network/tunnel"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/gateway"
 	"github.com/sheaf-run/agent/sheaf"

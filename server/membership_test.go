@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/sheaf"

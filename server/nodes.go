@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/membership"
+	"github.com/sheaf-run/agent/internal/network/membership"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/server/leader/placement"

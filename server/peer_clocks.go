@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // clockTimeout bounds the request for a server's time. Starts on schedule wait for the responses.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/network/federation"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/sheaf"
 )

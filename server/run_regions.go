@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/server/multiregion"
 	"github.com/sheaf-run/agent/server/state"

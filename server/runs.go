@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/events"
 	"github.com/sheaf-run/agent/server/fsm"

@@ -20,9 +20,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/durable"
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/server/events"

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"unicode/utf8"
-
-	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 // OutputConflict names two partitions whose outputs cannot be merged with the job's settings.
@@ -23,7 +21,7 @@ const maxShownPath = 200
 
 // Text describes the conflict in the words of the merge's error.
 func (c OutputConflict) Text() string {
-	path := ellipsis.Shorten(c.Path, maxShownPath)
+	path := Shorten(c.Path, maxShownPath)
 	problem := "was written by both"
 	if c.Directory {
 		problem = "is a file in one and a directory in the other of"

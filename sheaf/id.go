@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 // MaxNameLen is the maximum length of a name, in bytes.
@@ -40,7 +38,7 @@ func CheckName(kind, s string) error {
 	case s == "":
 		return Invalid.New(kind + " name is empty").WithField(kind).WithHint("give it a name that begins with a letter or digit")
 	case len(s) > MaxNameLen:
-		return Invalid.Errorf("%s name %q is %d bytes long", kind, ellipsis.Shorten(s, 24), len(s)).
+		return Invalid.Errorf("%s name %q is %d bytes long", kind, Shorten(s, 24), len(s)).
 			WithField(kind).WithLimit(strconv.Itoa(MaxNameLen)).
 			WithHint("shorten it")
 	}

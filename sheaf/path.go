@@ -1,7 +1,7 @@
 package sheaf
 
 import (
-	"github.com/sheaf-run/agent/internal/subpath"
+	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
 // PathWithin reports whether a path is dir or is under it. Both are absolute and clean.

@@ -14,7 +14,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 
-	"github.com/sheaf-run/agent/internal/schemes"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 const (

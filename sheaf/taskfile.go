@@ -3,7 +3,7 @@ package sheaf
 import (
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/schemes"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 // TaskFile is a module or image archive that a task's driver needs and that the node fetches.

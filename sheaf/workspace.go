@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/toolpath"
+	"github.com/sheaf-run/agent/sheaf/toolpath"
 )
 
 // Workspace makes a task start in a private copy of a directory tree. The roots of up to three inputs are laid over each other: items

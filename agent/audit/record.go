@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf16"
 
-	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Result says how a request ended.
@@ -57,10 +57,10 @@ const maxStringLen = 512
 func (r Record) line() ([]byte, error) {
 	for _, s := range []*string{&r.Request, &r.Code, &r.Token, &r.TokenName, &r.Certificate, &r.Address, &r.From, &r.Method, &r.Endpoint,
 		&r.Kind, &r.Object, &r.Namespace} {
-		*s = ellipsis.Shorten(*s, maxStringLen)
+		*s = sheaf.Shorten(*s, maxStringLen)
 	}
 	for i := range r.Via {
-		r.Via[i] = ellipsis.Shorten(r.Via[i], maxStringLen)
+		r.Via[i] = sheaf.Shorten(r.Via[i], maxStringLen)
 	}
 	if len(r.Change) > maxStringLen {
 		r.Change = json.RawMessage(`"too long"`)

@@ -24,7 +24,7 @@ import (
 	"github.com/sheaf-run/agent/agent/monitor"
 	"github.com/sheaf-run/agent/agent/signin"
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/runlist"

@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/agent/audit"
 	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/network/gossip"
+	"github.com/sheaf-run/agent/internal/network/pki"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 )
 
 // await polls until check succeeds. Regions discover each other over the network, so a test has no event to wait for.

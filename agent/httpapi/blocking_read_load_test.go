@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/agent"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 )
 
 // startBlockingReads opens n blocking reads that should never return, and returns a function that ends them all. Reads rejected

@@ -17,7 +17,7 @@ import (
 
 	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/drivers/builtin"
-	"github.com/sheaf-run/agent/internal/leaktest"
+	"github.com/sheaf-run/agent/internal/testkit/leaktest"
 	"github.com/sheaf-run/agent/jobspec"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/agent/httpapi/proxy"
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 )
 
 // startGossip joins gossip until the test ends.

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"

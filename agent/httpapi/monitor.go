@@ -7,7 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/federation"
+	"github.com/sheaf-run/agent/internal/network/federation"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -10,7 +10,7 @@ import (
 	"net/http"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"

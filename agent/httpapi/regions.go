@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/federation"
+	"github.com/sheaf-run/agent/internal/network/federation"
 )
 
 func (a *API) regionNames(_ context.Context, _ *struct{}) (*Body[[]string], error) {

@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/agent/httpapi"
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/port"
-	"github.com/sheaf-run/agent/internal/federation"
+	"github.com/sheaf-run/agent/e2e/rig/port"
+	"github.com/sheaf-run/agent/internal/network/federation"
 )
 
 // freePort returns a port for a federation to meet at.

@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/agent/httpapi"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/acl"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

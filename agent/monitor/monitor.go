@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -67,7 +67,7 @@ func (l *Log) Enabled(ctx context.Context, level slog.Level) bool {
 
 // Handle implements slog.Handler.
 func (l *Log) Handle(ctx context.Context, r slog.Record) error {
-	message := ellipsis.Shorten(r.Message, maxStringLen)
+	message := sheaf.Shorten(r.Message, maxStringLen)
 	x := record{r.Level, api.LogLine{Time: r.Time.Format(timeFormat), Level: r.Level.String(), Message: message}}
 	add := func(prefix string, a slog.Attr) {
 		if x.Attrs == nil {
@@ -92,7 +92,7 @@ func (l *Log) Handle(ctx context.Context, r slog.Record) error {
 func flatten(dst map[string]string, prefix string, a slog.Attr) {
 	v := a.Value.Resolve()
 	if v.Kind() != slog.KindGroup {
-		dst[prefix+a.Key] = ellipsis.Shorten(v.String(), maxStringLen)
+		dst[prefix+a.Key] = sheaf.Shorten(v.String(), maxStringLen)
 		return
 	}
 	if a.Key != "" {

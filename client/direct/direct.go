@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/data/source/s3"
-	"github.com/sheaf-run/agent/internal/delivery"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/delivery"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

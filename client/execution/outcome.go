@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -118,7 +117,7 @@ func Clip(s string, limit int) string {
 	if len(s) <= limit {
 		return s
 	}
-	return ellipsis.Shorten(s, limit-len(ellipsis.Mark))
+	return sheaf.Shorten(s, limit-len(sheaf.Ellipsis))
 }
 
 // LastLines returns the end of a log: at most MaxStderr bytes, from the start of a line if one starts there.

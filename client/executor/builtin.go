@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/client/merge"
 	"github.com/sheaf-run/agent/client/split"
 	"github.com/sheaf-run/agent/data/cache"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

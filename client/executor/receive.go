@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sheaf-run/agent/client/session"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

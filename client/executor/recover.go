@@ -14,7 +14,7 @@ import (
 	"github.com/sheaf-run/agent/client/statedb"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -14,10 +14,10 @@ import (
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/shareddir"
-	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // weightFloor is added to a run's priority, so that priority 100 gets about ten times as much of a node as

@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/manifest"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // shardFetcher reads the shards of queued partitions from the leader.

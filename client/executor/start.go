@@ -11,10 +11,10 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/shareddir"
-	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // starter builds the commands that start and stop executions.

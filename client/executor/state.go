@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -7,9 +7,9 @@ import (
 	"github.com/sheaf-run/agent/client/nodefiles"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // tracing decides whether the tasks of a run are traced.

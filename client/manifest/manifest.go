@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/data/shard"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

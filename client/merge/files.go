@@ -7,8 +7,8 @@ import (
 
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
-	"github.com/sheaf-run/agent/internal/datatoken"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/datatoken"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/output/merge"
 	"github.com/sheaf-run/agent/data/output/result"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

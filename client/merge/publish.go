@@ -15,8 +15,8 @@ import (
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/publish"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

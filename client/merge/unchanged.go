@@ -8,8 +8,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/datatoken"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/datatoken"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

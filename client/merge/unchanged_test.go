@@ -12,7 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

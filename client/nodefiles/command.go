@@ -11,7 +11,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 const (

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/source"
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/localexec"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // attachedPath matches a short option with its value, as in -f/a.awk.

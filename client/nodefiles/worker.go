@@ -7,7 +7,7 @@ import (
 	"path"
 	"regexp"
 
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 )
 
 // outputOption matches an option whose value is likely a file that the program writes.

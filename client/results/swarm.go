@@ -11,8 +11,8 @@ import (
 
 	"github.com/sheaf-run/agent/client/swarm"
 	"github.com/sheaf-run/agent/data/source/merged"
-	"github.com/sheaf-run/agent/internal/datatoken"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/datatoken"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

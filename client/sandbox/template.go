@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/modifier"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // values are the values of run-time references in one execution.

@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/data/workspace"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // compileWorkspace compiles the templates of a workspace, which may be nil.

@@ -8,7 +8,7 @@ import (
 
 	packer "github.com/sheaf-run/agent/client/checkout"
 	"github.com/sheaf-run/agent/internal/checkout"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

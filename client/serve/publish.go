@@ -10,10 +10,10 @@ import (
 
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
-	"github.com/sheaf-run/agent/internal/datatoken"
-	"github.com/sheaf-run/agent/internal/schemes"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/datatoken"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 // Publish implements the service. Destination, namespace and attempt come from the leader's grant, never from the caller.

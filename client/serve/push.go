@@ -6,8 +6,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/client/transfer"
-	"github.com/sheaf-run/agent/internal/datatoken"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/datatoken"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

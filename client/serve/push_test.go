@@ -3,8 +3,8 @@ package serve
 import (
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/datatoken"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/datatoken"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // TestPushNeedsItsToken: a transient client pushes only its own valid attempts, in a form that the leader accepts.

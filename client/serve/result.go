@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/data/output"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

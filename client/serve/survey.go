@@ -7,7 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/split"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

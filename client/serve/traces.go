@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/client/nodefiles"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

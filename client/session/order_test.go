@@ -3,7 +3,7 @@ package session
 import (
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // TestOldStreamIsIgnored: messages on a stream that the client has abandoned are ignored, even if they are

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 )
 
 // Outbox queues the messages to the leader on one stream. They are sent in order, and Add never blocks. Its

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 )
 
 // The kernel of a frozen leader keeps its connections open, and gRPC's keepalive takes longer than the lease that the next leader grants.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
-	"github.com/sheaf-run/agent/internal/leaktest"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/leaktest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

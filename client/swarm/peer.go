@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/filelock"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 )
 
 // simulate runs a plan on links that take 16 s for a copy, and that their transfers share evenly. One of the readers gets a fault at a

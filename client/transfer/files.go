@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/data/sparse"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // TestPushNamesNoOtherObject: a pool's token must not make a holder read an object of the sender's choice with its own credentials.

@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/resume/localrun"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxCommandBytes limits the command that a status shows. The shell may have expanded a glob.
@@ -40,7 +40,7 @@ func withStatus(ctx context.Context, env target.Env, req *request.Request, run f
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
 	command := output.Retype(append([]string{env.UI.Program}, env.UI.Args...))
-	info := localrun.Info{Command: ellipsis.Shorten(command, maxCommandBytes), Detached: isDetached, OnCluster: req.On.Standing}
+	info := localrun.Info{Command: sheaf.Shorten(command, maxCommandBytes), Detached: isDetached, OnCluster: req.On.Standing}
 	env.Status = localrun.Start(path, info, interrupt)
 	err := run(ctx, env)
 	defer env.Status.Finish(localstatus.Failure(err))

@@ -17,8 +17,8 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/durable"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // The agent in this process holds the values of -secret in memory. Its log, which may be on disk, gets a placeholder for each. Reuse ends

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
-	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // mustKeep reports whether an action would take away a file here that may be the last copy, because the host no longer has it at its path.

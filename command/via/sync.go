@@ -18,9 +18,9 @@ import (
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
-	"github.com/sheaf-run/agent/internal/userfiles/openfiles"
 	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/openfiles"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/sheaf-run/agent/data/source/s3"
-	"github.com/sheaf-run/agent/e2e/s3test"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

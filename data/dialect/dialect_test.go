@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/merge"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/data/rows"
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -8,7 +8,6 @@ import (
 	"path"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -94,5 +93,5 @@ func CheckPath(p string) error {
 // Clip shortens a name for a message.
 func Clip(name string) string {
 	const maxLen = 200 // bytes: enough to recognize the longest name of a file system
-	return ellipsis.Shorten(name, maxLen)
+	return sheaf.Shorten(name, maxLen)
 }

@@ -31,7 +31,7 @@ import (
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/car"
 	"github.com/sheaf-run/agent/data/source/s3"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // counterEnv is the environment variable that makes TestWithoutLocks count in a directory.

@@ -18,7 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/sheaf-run/agent/data/decompress"
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -3,8 +3,8 @@ package source
 import (
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // dirEntry is a name in a directory.

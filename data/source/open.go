@@ -16,8 +16,8 @@ import (
 
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 // Open opens the source at a URL or at an absolute local path. The error is Invalid for an unknown scheme,

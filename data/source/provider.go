@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Provider sets up a scheme on a node. Each package in the table of internal/schemes exports one as Provide. It returns the
+// Provider sets up a scheme on a node. Each package in the table of sheaf/schemes exports one as Provide. It returns the
 // scheme's opener, and the roots that the node advertises to the servers. Jobs are placed only on nodes with a matching root.
 type Provider func(Env) (Opener, []sheaf.NodeSource, error)
 

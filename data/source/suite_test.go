@@ -8,7 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/sourcetest"
-	"github.com/sheaf-run/agent/internal/leaktest"
+	"github.com/sheaf-run/agent/internal/testkit/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/data/source"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/data/beneath"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // outDir is in the paths below the directory that has the {out} of `agent run`. All that a task puts there is a result, even a cache.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // TestWholeSecondTimestamps: on a file system such as Lustre, an edit that kept a file's size was lost if it came within the second in

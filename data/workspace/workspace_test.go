@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/data/inotify"
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

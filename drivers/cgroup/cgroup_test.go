@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // TestMain moves the test's process to a leaf cgroup, as an agent does.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // unifiedFiles creates plain files as the kernel has them in a v2 tree with these groups.

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/containerd"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 )
 
 // waitTimeout is how long a test waits for other processes.

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/drivertest"
 	"github.com/sheaf-run/agent/drivers/plugin"
 	"github.com/sheaf-run/agent/drivers/supervisor"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // daemon is the shared containerd of the tests. Tests that kill the daemon have their own.

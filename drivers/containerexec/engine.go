@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/internal/engine"
-	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
 // Docker and Podman only create the container. Its init connects to a mounted socket, and receives there the descriptors that runc would

@@ -1673,7 +1673,7 @@ type Exited struct {
 	StartedUnixMs   int64                  `protobuf:"varint,10,opt,name=started_unix_ms,json=startedUnixMs,proto3" json:"started_unix_ms,omitempty"`
 	DurationMs      int64                  `protobuf:"varint,11,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	LeftFiles       bool                   `protobuf:"varint,12,opt,name=left_files,json=leftFiles,proto3" json:"left_files,omitempty"` // the program left files in its working directory, and they are not an output
-	Trace           []byte                 `protobuf:"bytes,13,opt,name=trace,proto3" json:"trace,omitempty"`                           // if Start has requested one; internal/deps has its format
+	Trace           []byte                 `protobuf:"bytes,13,opt,name=trace,proto3" json:"trace,omitempty"`                           // if Start has requested one; userfiles/deps has its format
 	// Unless it is empty, the execution was killed because tracing would have changed its result, for this reason. Without an error, it
 	// may start again untraced.
 	TraceAbort    string `protobuf:"bytes,14,opt,name=trace_abort,json=traceAbort,proto3" json:"trace_abort,omitempty"`

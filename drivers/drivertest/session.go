@@ -9,7 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 )
 
 // waitTimeout is how long a test waits for a driver's response before it fails: far longer than any response takes,

@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/drivertest"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/drivers/plugin"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // open returns a session on a driver in this process. Its cgroups belong to the test.

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/proctree"
-	"github.com/sheaf-run/agent/internal/subpath"
+	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
 // orphanReaper terminates leftover processes of programs on machines without cgroups. The kernel makes this process the

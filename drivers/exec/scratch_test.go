@@ -12,7 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/drivertest"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // Each execution has its own working directory, so that scratch files of the same name do not collide.

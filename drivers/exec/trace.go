@@ -11,7 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/trace"
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // tracing is the state of a slot whose executions are traced. The filter stays on its thread, so such a slot runs no others.

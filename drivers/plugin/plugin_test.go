@@ -24,7 +24,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/mock"
 	"github.com/sheaf-run/agent/drivers/plugin"
-	"github.com/sheaf-run/agent/internal/leaktest"
+	"github.com/sheaf-run/agent/internal/testkit/leaktest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -1,6 +1,6 @@
 package trace
 
-import "github.com/sheaf-run/agent/internal/deps"
+import "github.com/sheaf-run/agent/userfiles/deps"
 
 // contentUse follows what a task does with the content that a file had before it. The order matters: a task that reads what it has
 // itself written has used nothing.

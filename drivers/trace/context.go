@@ -3,7 +3,7 @@ package trace
 import (
 	"path/filepath"
 
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // context is what stays the same for the requests of a worker.

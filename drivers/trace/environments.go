@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/subpath"
-	"github.com/sheaf-run/agent/internal/toolpath"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/sheaf/toolpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // noteEnvironment makes the environment of a program count, if it is in an ignored directory. uv and Poetry keep theirs in a cache.

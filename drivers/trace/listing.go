@@ -7,8 +7,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // maxSnapshots bounds the different snapshots of a directory in a run. Tasks on other nodes may add a name to it all the time, and each

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 const (

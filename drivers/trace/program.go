@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // TestCallsOfRequests: a mark ends the trace of a call. That has what the worker has read before, except for the files of earlier items

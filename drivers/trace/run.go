@@ -7,8 +7,8 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 const (

@@ -3,7 +3,7 @@ package trace
 import (
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // These methods turn the arguments of system calls into the uses of paths.

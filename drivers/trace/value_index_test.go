@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 func addFiles(x *valueIndex, n int, values ...string) {

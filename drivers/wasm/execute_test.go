@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/drivertest"
-	"github.com/sheaf-run/agent/internal/inconclusive"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // fixture is a driver with an open session.

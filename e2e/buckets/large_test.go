@@ -15,9 +15,9 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/s3test"
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 )
 
 // TestFaultsOfRangesAndParts: whatever happens to a request, the copy of a large object is exact or absent.

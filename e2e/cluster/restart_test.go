@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // rollingRestart: all agents are restarted one after another under load, as for an upgrade. No work is lost, and no log has a line of level

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/everywhere"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/everywhere"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestFormOfCurl: one request submits the job that the command line would, and rejected ones store nothing.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/dockertest"
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/e2e/rig/dockertest"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 const nobody = 65534

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/cgroup"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // startConfined starts a client that has only some memory, together with its tasks.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // userCluster has tokens, as `cluster init` sets it up, and one client that runs as a user. Its jobs read the tree "audio".

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/everywhere"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/everywhere"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // testColumn runs the table as a team. Each row begins with setUp.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/s3test"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
 )
 
 // addThumbnails gives a team the README's job, with its photos and its image.

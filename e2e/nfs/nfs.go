@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/sshtest"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/sshtest"
 	"github.com/sheaf-run/agent/e2e/vm/channel"
 )
 

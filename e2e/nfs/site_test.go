@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/sshtest"
-	"github.com/sheaf-run/agent/e2e/strictshell"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/sshtest"
+	"github.com/sheaf-run/agent/e2e/rig/strictshell"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 )
 
 // commandTimeout allows for emulation on a busy host.

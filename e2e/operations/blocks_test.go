@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // home is the reader's directory.
@@ -245,7 +245,7 @@ func (r *reader) checkReply(i int) {
 // checkoutCommands maps the commands for a checkout to what the test runs instead. For commands that take minutes or run this
 // test, it checks only that their targets and flags exist. Other commands are errors.
 var checkoutCommands = []struct{ command, stead string }{
-	{`make demo`, `make -n demo && go run ./e2e/demo -agent $AGENT -o $RESULT`},
+	{`make demo`, `make -n demo && go run ./e2e/cmd/demo -agent $AGENT -o $RESULT`},
 	{`(export PATH=.*)`, `$1`},
 	{`make ([a-z0-9-]+)`, `make -n $1`},
 	{`go run (\./e2e/[a-z]+)( .*)?`, `go run $1$2 -h`},

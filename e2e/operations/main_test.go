@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 func TestMain(m *testing.M) {

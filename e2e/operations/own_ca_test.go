@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 )
 
 // ownCARegionWaits are the waits of the section Regions, which TestRegionsWithOwnCAs follows.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // pageSetup is the environment of a page's reader. testdata/pages creates the files and programs that the examples name.

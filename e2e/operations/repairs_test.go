@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 const listVoters = "agent operator raft list-peers -t '{{range .}}{{if .voter}}+{{end}}{{end}}'"

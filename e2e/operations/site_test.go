@@ -19,8 +19,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 )
 
 // machine is one of the guide's machines.

@@ -1,4 +1,4 @@
-// Measures the web page for e2e/bench. RUN is a large run.
+// Measures the web page for e2e/cmd/bench. RUN is a large run.
 //
 //   node measure.mjs paint RUN PARTITIONS RUNS   prints times and memory as JSON, and checks the totals
 //   node measure.mjs watch RUN                   opens ten pages, prints "ready", and keeps them open until stdin ends

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 func TestMain(m *testing.M) { harness.Suite{Tools: []string{"parallel"}}.Main(m) }

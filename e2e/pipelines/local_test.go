@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // gated runs its partitions in turn. The second fails or waits while the directory $RAN.fail or $RAN.wait exists.

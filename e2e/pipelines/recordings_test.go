@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 var record = flag.Bool("record", false, "write testdata/recordings; SHEAF_TEST_AGENT must name the agent of a release")

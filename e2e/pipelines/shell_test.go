@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // habits has jobs whose results depend on the times of files, on background processes, and on a replaced output.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // nodeCase is a job that finds files of its node, and an edit of those. $D is a directory of its own with the files a, b and sub/c.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // imageLauncher is localLauncher for clients whose tasks inherit $IMAGE. The image "typo" stays queued, and a client that is killed counts

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // localUser runs local jobs in a home that has image.tar. root gets containerd. Any other user finds its socket closed, as beside Docker,

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/s3test"
-	"github.com/sheaf-run/agent/e2e/slurmtest"
-	"github.com/sheaf-run/agent/e2e/sshtest"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
+	"github.com/sheaf-run/agent/e2e/rig/slurmtest"
+	"github.com/sheaf-run/agent/e2e/rig/sshtest"
 )
 
 // slurmPrelude precedes each script. Each has its own account, by which it finds its jobs, and its own TMPDIR, by which it finds its

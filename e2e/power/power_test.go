@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestPowerLoss: the power fails again and again while an agent works. Everything acknowledged is there afterwards.

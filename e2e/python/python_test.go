@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/slurmtest"
-	"github.com/sheaf-run/agent/e2e/sshtest"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/slurmtest"
+	"github.com/sheaf-run/agent/e2e/rig/sshtest"
 )
 
 // debianPython has the packages of e2e/install-packages.

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/s3test"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
 )
 
 // region is a cluster with its own network, CA, gossip key and tokens. All call themselves "global", as clusters do by

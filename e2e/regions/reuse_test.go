@@ -9,8 +9,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 )
 
 // historyJob reads two files in each region. What a task writes depends on its file, an uploaded table, its region's secret, and either a

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestLostUpload kills the node that stores the upload, after a result has replaced an item that shares its pack with the others.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // In a command, gate shows that the task has started, and then holds it until the script creates $SIGNALS/go. printenv keeps the variable

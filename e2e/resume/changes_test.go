@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // change is a run, an edit by the user, and a -resume. The items are c/a and c/b, and ../ext is an empty directory.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 	"github.com/sheaf-run/agent/internal/netfs/netfstest"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // TestNetworkFileSystem runs the scripts of testdata/network. $DISK and $OTHER are two mounts of the directory $SERVER.

@@ -3,7 +3,7 @@ package run
 import (
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 func TestScriptsWithTools(t *testing.T) {

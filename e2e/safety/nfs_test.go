@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/nfs"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 func init() { suite.Tools = nil } // the virtual machine has neither Git nor SSH

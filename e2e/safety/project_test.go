@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/sshtest"
-	"github.com/sheaf-run/agent/e2e/strictshell"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/sshtest"
+	"github.com/sheaf-run/agent/e2e/rig/strictshell"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 )
 
 // project is the working directory of an unprivileged user. Its root also has the home, the mirror and the files that control tasks.

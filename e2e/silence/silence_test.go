@@ -22,9 +22,9 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/s3test"
-	"github.com/sheaf-run/agent/e2e/sshtest"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
+	"github.com/sheaf-run/agent/e2e/rig/sshtest"
 )
 
 func TestMain(m *testing.M) {

@@ -3,7 +3,7 @@ package ssh
 import (
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 func TestDone(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/s3test"
-	"github.com/sheaf-run/agent/e2e/sshtest"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
+	"github.com/sheaf-run/agent/e2e/rig/sshtest"
 )
 
 func TestMain(m *testing.M) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // viaPrelude defines `there`, which runs a command in the mirror on h1, and `said`, which counts the lines with a text in ~/err.

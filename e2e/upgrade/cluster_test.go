@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // cluster is a cluster with TLS, encrypted gossip, ACLs and secrets.

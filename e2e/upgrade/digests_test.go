@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // digestChecker compares the states of all servers at every index at which they report them. It also checks that the log stays

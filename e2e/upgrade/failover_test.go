@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // TestFailoverWhileMixed kills leaders while the servers run different versions. Servers of 0.2.0 request pre-votes as soon

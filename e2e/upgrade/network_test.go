@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/s3test"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/s3test"
 	"github.com/sheaf-run/agent/internal/level"
 )
 

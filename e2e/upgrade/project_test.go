@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/e2e/sshtest"
-	"github.com/sheaf-run/agent/e2e/strictshell"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/sshtest"
+	"github.com/sheaf-run/agent/e2e/rig/strictshell"
 	"github.com/sheaf-run/agent/internal/level"
 )
 

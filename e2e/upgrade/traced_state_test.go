@@ -3,7 +3,7 @@ package upgrade
 import (
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 	"github.com/sheaf-run/agent/internal/level"
 )
 

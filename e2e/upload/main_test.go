@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/job/upload"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 const execOnly = `drivers = ["exec"]`

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 	"github.com/sheaf-run/agent/e2e/vm"
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

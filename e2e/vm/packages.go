@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/drivers/drivertest"
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 const (

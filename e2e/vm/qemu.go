@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 // hardware is the machine. It has no network card, so nothing in it reaches anything outside.

@@ -71,7 +71,7 @@ func mainJob(n *node) {
 	n.goSource("net", "/srv/source")
 	want := n.sh(`cd /srv/source && find . -name '*.go' -type f | wc -l && find . -name '*.go' -type f -print0 | xargs -0 cat | wc -lc`)
 	var first string
-	for driver, config := range n.copyProgram("e2e/demo/linecount", drivers...) {
+	for driver, config := range n.copyProgram("e2e/cmd/demo/linecount", drivers...) {
 		n.write("/root/main.hcl", fmt.Sprintf(`
 job "linecount" {
   input "source" {

@@ -19,13 +19,13 @@ const module = "github.com/sheaf-run/agent/"
 // counts. Imports always point downwards: a part defines interfaces for its needs from the parts above it. Every part may import
 // the packages of everywhere.
 var mayImport = map[string][]string{
-	"sheaf": {"internal/schemes"},
+	"sheaf": {},
 	"api":   {"sheaf"},
-	"jobspec": {"sheaf", "internal/schemes", "data/shard", "internal/cron", "internal/shellscript", "internal/workdir",
+	"jobspec": {"sheaf", "sheaf/schemes", "data/shard", "internal/cron", "jobspec/shellscript", "sheaf/workdir",
 		"internal/hostpath", "examples"},
 	"jobspec/bacalhau": {"sheaf", "jobspec"},
-	"data/source": {"sheaf", "internal/schemes", "internal/wait", "data/source", "data/symlink", "data/decompress",
-		"data/dialect", "internal/hostpath", "internal/fsuser", "internal/workdir"},
+	"data/source": {"sheaf", "sheaf/schemes", "internal/wait", "data/source", "data/symlink", "data/decompress",
+		"data/dialect", "internal/hostpath", "internal/fsuser", "sheaf/workdir"},
 	"data/shard":        {"sheaf"},
 	"data/rows":         {"sheaf", "data/shard", "data/dialect", "data/decompress"},
 	"data/dialect":      {"sheaf"},
@@ -36,19 +36,19 @@ var mayImport = map[string][]string{
 	"data/pack":         {"sheaf"},
 	"data/beneath":      {},
 	"data/rmtree":       {},
-	"internal/filelock": {"sheaf", "internal/workdir"},
+	"internal/filelock": {"sheaf", "sheaf/workdir"},
 	"internal/fsuser":   {},
 	"data/sparse":       {},
 	"data/inotify":      {},
 	"data/symlink":      {},
 	"data/stage": {"sheaf", "data/source", "data/shard", "data/records", "data/rmtree", "data/sparse", "data/inotify",
-		"internal/workdir"},
-	"data/workspace": {"sheaf", "data/beneath", "data/rmtree", "data/sparse", "data/inotify", "internal/workdir"},
+		"sheaf/workdir"},
+	"data/workspace": {"sheaf", "data/beneath", "data/rmtree", "data/sparse", "data/inotify", "sheaf/workdir"},
 	"data/output": {"sheaf", "data/output", "data/beneath", "data/rmtree", "data/symlink", "data/sparse", "internal/durable",
 		"data/dialect", "data/bucket"},
 	"data/publish":       {"sheaf", "data/output", "data/sparse", "data/source", "data/bucket"},
 	"data/bucket":        {"sheaf", "data/source/s3"},
-	"drivers":            {"sheaf", "drivers/driverpb", "internal/workdir"},
+	"drivers":            {"sheaf", "drivers/driverpb", "sheaf/workdir"},
 	"drivers/driverpb":   {},
 	"drivers/proctree":   {},
 	"drivers/oomscore":   {},
@@ -58,11 +58,11 @@ var mayImport = map[string][]string{
 	"drivers/internal":   {"drivers/driverpb", "drivers/proctree"},
 	"drivers/mount":      {"drivers/driverpb", "data/beneath"},
 	"drivers/reaper":     {},
-	"drivers/trace":      {"drivers/proctree", "internal/deps", "internal/fsuser"},
+	"drivers/trace":      {"drivers/proctree", "userfiles/deps", "internal/fsuser"},
 	"drivers/supervisor": {"data/rmtree", "drivers/proctree"},
 	"drivers/mock":       {"sheaf", "drivers", "drivers/driverpb"},
 	"drivers/exec": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore", "drivers/proctree",
-		"drivers/mount", "drivers/trace", "drivers/internal", "data/rmtree", "internal/deps", "internal/localexec"},
+		"drivers/mount", "drivers/trace", "drivers/internal", "data/rmtree", "userfiles/deps", "internal/localexec"},
 	"drivers/wasm": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore", "drivers/mount", "data/rmtree",
 		"drivers/schema"},
 	"drivers/containerd": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore", "drivers/mount",
@@ -75,37 +75,39 @@ var mayImport = map[string][]string{
 	"server":                  {"sheaf", "server", "internal", "data/rows"},
 	"server/clock":            {},
 	"server/control":          {"sheaf", "server/clock", "server/fsm", "server/scheduler", "server/state", "internal/wait"},
-	"server/match":            {"sheaf", "internal/schemes", "internal/level"},
+	"server/match":            {"sheaf", "sheaf/schemes", "internal/level"},
 	"server/scheduler":        {"sheaf", "server/match"},
 	"server/leader/straggler": {"sheaf"},
-	"server/state": {"sheaf", "data/shard", "server/state", "internal/wire", "internal/level", "internal/durable",
-		"internal/errorline", "internal/membership"},
-	"server/reuse":   {"sheaf", "data/shard", "server/state", "server/fsm", "server/control", "server/outputs", "internal"},
-	"server/outputs": {"sheaf", "data/shard", "server/state", "internal/wire"},
+	"server/state": {"sheaf", "data/shard", "server/state", "internal/network/wire", "internal/level", "internal/durable",
+		"internal/errorline", "internal/network/membership"},
+	"server/reuse": {"sheaf", "data/shard", "server/state", "server/fsm", "server/control", "server/outputs", "internal",
+		"jobspec/shellscript"},
+	"server/outputs": {"sheaf", "data/shard", "server/state", "internal/network/wire"},
 	"server/runlist": {"sheaf", "server/state"},
-	"server/fsm": {"sheaf", "server/match", "server/state", "server/fsm", "internal/wire", "internal/level", "internal/cron",
-		"internal/delivery", "internal/errorline"},
+	"server/fsm": {"sheaf", "server/match", "server/state", "server/fsm", "internal/network/wire", "internal/level", "internal/cron",
+		"internal/network/delivery", "internal/errorline"},
 	"server/multiregion": {"sheaf", "server", "internal", "data/rows", "data/shard", "data/output", "data/pack"},
 	"server/simtest":     {"sheaf", "server", "internal", "data/publish"},
-	"client":             {"sheaf", "client", "data", "drivers", "internal"},
+	"client":             {"sheaf", "client", "data", "drivers", "internal", "jobspec/shellscript", "userfiles/deps"},
 	"agent": {"sheaf", "agent", "server", "client", "jobspec", "data/source", "data/rows", "drivers/schema", "internal",
-		"drivers/pod", "data/dialect", "data/shard", "api", "ui"},
+		"drivers/pod", "data/dialect", "data/shard", "api", "ui", "userfiles"},
 	"command": {"sheaf", "api", "jobspec", "command", "data/output/result", "data/rows", "data/shard", "data/source",
-		"drivers/schema", "agent", "internal", "data/dialect", "data/records", "data/pack", "data/bucket", "packaging", "launch", "resume"},
+		"drivers/schema", "agent", "internal", "data/dialect", "data/records", "data/pack", "data/bucket", "packaging", "launch", "resume",
+		"userfiles"},
 	"command/job/localagent": {"sheaf", "api", "command", "agent", "internal", "drivers/schema", "drivers/containerexec",
-		"drivers/containerd", "drivers/driverpb", "launch", "resume"},
-	"launch":             {"sheaf", "api", "jobspec", "internal"},
-	"resume":             {"sheaf", "internal", "data/bucket"},
-	"internal/userfiles": {"sheaf", "internal", "data/output/result", "data/shard", "data/source", "data/dialect"},
-	"internal/jobfiles":  {"sheaf", "internal", "jobspec"},
+		"drivers/containerd", "drivers/driverpb", "launch", "resume", "userfiles"},
+	"launch":             {"sheaf", "api", "jobspec", "internal", "userfiles/userfile"},
+	"resume":             {"sheaf", "internal", "data/bucket", "jobspec/shellscript", "userfiles"},
+	"userfiles":          {"sheaf", "internal", "data/output/result", "data/shard", "data/source", "data/dialect"},
+	"userfiles/jobfiles": {"sheaf", "internal", "jobspec"},
 	"examples":           {},
 	"packaging":          {},
 	"ui":                 {},
 	"internal":           {"sheaf", "internal"},
 }
 
-var everywhere = []string{"internal/wait", "internal/stall", "internal/subpath", "internal/toolpath", "internal/needs",
-	"internal/filelock", "internal/netfs", "internal/ellipsis", "internal/seeded", "internal/inconclusive", "internal/inode"}
+var everywhere = []string{"internal/wait", "internal/stall", "internal/testkit/needs",
+	"internal/filelock", "internal/netfs", "internal/testkit/seeded", "internal/testkit/inconclusive", "internal/inode"}
 
 type listed struct {
 	ImportPath string
@@ -142,6 +144,27 @@ func partOf(path string) (string, bool) {
 		}
 	}
 	return best, found
+}
+
+// topDirectories are ordered from the bottom.
+var topDirectories = []string{"sheaf", "internal", "examples", "packaging", "ui", "api", "data", "jobspec", "userfiles", "drivers",
+	"server", "client", "launch", "resume", "agent", "command", "e2e"}
+
+// TestTopDirectoriesAreLayers: a top directory imports only those below it, whatever mayImport allows.
+func TestTopDirectoriesAreLayers(t *testing.T) {
+	layer := func(path string) int {
+		return slices.IndexFunc(topDirectories, func(top string) bool { return within(path, module+top) })
+	}
+	for _, p := range packages(t) {
+		if p.ImportPath+"/" == module {
+			continue
+		}
+		for _, imported := range p.Imports {
+			if layer(imported) > layer(p.ImportPath) {
+				t.Errorf("got an import of %s in %s, want only imports of lower directories", imported, p.ImportPath)
+			}
+		}
+	}
 }
 
 // commandLayers are the layers below package command, from the bottom.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // Mode says whom a lock excludes.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/inode"
-	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // A server dates files by its own clock. This file converts all times to the reference clock: that of the working directory's file system,

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // EncodeOut returns the value of OutMeta.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/tunnel"
+	"github.com/sheaf-run/agent/internal/network/tunnel"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/launch"
 	"github.com/sheaf-run/agent/sheaf"

@@ -22,7 +22,7 @@ def pytest_addoption(parser):
 
 def pytest_generate_tests(metafunc):
     if "seed" in metafunc.fixturenames:
-        first = (max(int(os.environ.get("RAPID_SEED", "1")), 1) - 1) << 20  # as in the Go package internal/seeded
+        first = (max(int(os.environ.get("RAPID_SEED", "1")), 1) - 1) << 20  # as in the Go package internal/testkit/seeded
         metafunc.parametrize("seed", range(first, first + metafunc.config.getoption("seeds")))
     if "on" in metafunc.fixturenames:
         metafunc.parametrize("on", metafunc.config.getoption("on") or ["local"])

@@ -1,8 +1,8 @@
 package journal
 
 import (
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Header is the first entry.

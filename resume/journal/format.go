@@ -14,9 +14,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // A journal is magic and a sequence of entries. An entry is its length, a checksum of the length, a checksum of the rest, its

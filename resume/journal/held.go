@@ -3,7 +3,7 @@ package journal
 import (
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // heldIndex finds the held successes that have a member in common with a later success.

@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/inode"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/resume/ledger"
 	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // Marks are those of the files below one -o. A nil value has none. Its methods must not be called concurrently.

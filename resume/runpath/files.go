@@ -11,9 +11,9 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/scriptscan"
-	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // MaxListed bounds the entries, other than items, of a directory or glob that the command names: each small file is read.

@@ -11,9 +11,9 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/toolpath"
+	"github.com/sheaf-run/agent/sheaf/toolpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // resultsFile is the table that a run writes to -o.

@@ -4,8 +4,8 @@ import (
 	"io/fs"
 	"sync/atomic"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // contents decide how this process sees files, as its working directory does. A process runs one command.

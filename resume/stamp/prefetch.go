@@ -4,8 +4,8 @@ import (
 	"os"
 	"sync"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // version identifies a file whose digest was prefetched.

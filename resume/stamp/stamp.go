@@ -11,8 +11,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 const (

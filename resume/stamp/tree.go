@@ -9,12 +9,12 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/toolpath"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/sheaf/toolpath"
+	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // StatTarget is like os.Stat. If the last element of the path is a link, it also returns the path without links.

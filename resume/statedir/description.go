@@ -10,11 +10,10 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/durable"
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 const (
@@ -43,7 +42,7 @@ func (d *Dir) Describe(warn func(...string), now Description) {
 		warn(fmt.Sprintf("the state of this command is in %q, which a restart may empty, because your state directory is not usable\n"+
 			"set XDG_STATE_HOME to a directory of yours that lasts", root))
 	}
-	now.Dir, now.Command = []byte(userfile.RealPath(".")), ellipsis.Shorten(now.Command, maxCommandBytes)
+	now.Dir, now.Command = []byte(userfile.RealPath(".")), sheaf.Shorten(now.Command, maxCommandBytes)
 	now.IsLasting = now.IsLasting || readDescription(d.Path).IsLasting
 	now.write(d.Path)
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // lastFile describes the last local run. It is in runsDir.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // State is a directory as `agent state list` shows it.

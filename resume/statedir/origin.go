@@ -14,9 +14,9 @@ import (
 
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/inode"
-	"github.com/sheaf-run/agent/internal/subpath"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // State directories are never renamed, because the traces of pipelines contain their paths. Instead, an index gives each working directory

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Fallback compares the results of earlier runs that have no trace. Its methods return why one no longer counts, or "".

@@ -9,11 +9,11 @@ import (
 
 	"mvdan.cc/sh/v3/pattern"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Nobody has seen the files of an orphan's task at its end. Without a trace, only their change times show that they are as it left them.

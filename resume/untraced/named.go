@@ -9,10 +9,10 @@ import (
 
 	"mvdan.cc/sh/v3/pattern"
 
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // maxReread is the number of entries up to which a directory or glob is read again after each task. Larger ones are read once in a run,

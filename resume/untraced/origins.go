@@ -6,9 +6,9 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // origins recognizes the files that tasks name after their items.

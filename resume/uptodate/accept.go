@@ -5,9 +5,9 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // accept makes a success up to date with the present files.

@@ -11,10 +11,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // A state arrives when it was loaded from a record, or when its directory has been renamed. It is translated for this place in a draft

@@ -7,12 +7,12 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/resume/untraced"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // comparer compares the successes of earlier runs with the present files. Its methods return why one no longer counts, or "". Those

@@ -7,9 +7,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // checkTraces compares the traces of the earlier run with the present files.

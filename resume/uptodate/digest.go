@@ -8,10 +8,10 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/resume/untraced"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Digest returns a digest of the files of With, the scripts below the working directory and Env, and one of each. It is for a caller

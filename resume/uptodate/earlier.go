@@ -15,16 +15,16 @@ import (
 	"iter"
 	"path/filepath"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/userfiles/removals"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/onlycopy"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/resume/untraced"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/removals"
 )
 
 // Mode selects the items that run.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // recordedOutputs knows how tasks have left the outputs that this run may replace.

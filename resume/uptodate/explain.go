@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/schemes"
-	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/sheaf/schemes"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Provenance describes the task that has written a file.

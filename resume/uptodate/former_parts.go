@@ -3,9 +3,9 @@ package uptodate
 import (
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // formerParts knows the parts of the command with which held successes ran. A success has only those that have changed since, as a set of

@@ -6,9 +6,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // outputSet tracks the files that came through {out}, to find those that no longer belong to a result.

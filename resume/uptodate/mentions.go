@@ -8,13 +8,13 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/envvar"
-	"github.com/sheaf-run/agent/internal/subpath"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // The bits of the spellings of a directory, and of a home. Those of the directory that begin at the home matter only in inputs.

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Journals of 0.5.0 and before do not say what tasks have done to originals. Where their traces cannot show it, these methods assume

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/shellscript"
-	"github.com/sheaf-run/agent/internal/subpath"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/resume/ledger"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // The ledgers in the state of a command. They are by path, so they outlast the records of the tasks.

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/resume/untraced"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Orphan is the journal of the earlier run, opened again. The tasks of an orphan continue in place after their command has ended, and the

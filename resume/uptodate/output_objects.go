@@ -3,9 +3,9 @@ package uptodate
 import (
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Bucket has the objects below -o, as they were listed before Start or uploaded since.

@@ -6,8 +6,8 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // State is the state of a unit when the run starts.

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/journal"
@@ -17,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/resume/untraced"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Recorder appends the successes of a run to its journal. If that cannot be written, the run continues with a warning.

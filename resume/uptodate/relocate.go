@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // relocation translates a journal from its place to that of this run, so that no comparison has to know about places.

@@ -6,11 +6,11 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/resume/untraced"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // addServerOutputs adds to the trace of a task in place what a server, such as sccache or Docker, has written for it. Those are the regular

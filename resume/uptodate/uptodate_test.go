@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/resume/untraced"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // fixture is a working directory and the state of one command in it.

@@ -10,10 +10,10 @@ import (
 
 	"mvdan.cc/sh/v3/pattern"
 
-	"github.com/sheaf-run/agent/internal/scriptscan"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // words finds what the words of a command name.

@@ -24,7 +24,7 @@ import (
 
 	"github.com/sheaf-run/agent/sheaf"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 )
 
 // Config configures a member of the cluster.

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/inconclusive"
-	"github.com/sheaf-run/agent/internal/leaktest"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/leaktest"
 	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/sheaf"
 )

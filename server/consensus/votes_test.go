@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/inconclusive"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 )
 
 // logWatcher is a log handler that waits for a message.

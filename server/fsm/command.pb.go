@@ -11,7 +11,7 @@
 package fsm
 
 import (
-	wire "github.com/sheaf-run/agent/internal/wire"
+	wire "github.com/sheaf-run/agent/internal/network/wire"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"

@@ -18,9 +18,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/sheaf-run/agent/internal/pki"
-	"github.com/sheaf-run/agent/internal/tunnel"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/pki"
+	"github.com/sheaf-run/agent/internal/network/tunnel"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )

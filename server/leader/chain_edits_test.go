@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/standing"
 	"github.com/sheaf-run/agent/server/standing/periodic"

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/seeded"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader/retention"
 	"github.com/sheaf-run/agent/server/standing/periodic"

@@ -3,7 +3,7 @@ package leader
 import (
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/sheaf"

@@ -5,7 +5,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -134,4 +133,4 @@ func (c *condition) explain(n *sheaf.Node, logLevel uint32) string {
 // maxQuoted limits how many bytes of a value a reason quotes.
 const maxQuoted = 60
 
-func quote(s string) string { return fmt.Sprintf("%q", ellipsis.Shorten(s, maxQuoted)) }
+func quote(s string) string { return fmt.Sprintf("%q", sheaf.Shorten(s, maxQuoted)) }

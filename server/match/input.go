@@ -7,8 +7,8 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 // Input is an input of a job, or a file that its task's driver needs, as something that a node must be able to read.

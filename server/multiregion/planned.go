@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/data/shard"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,7 +29,7 @@ func chatText(m sheaf.Notification) string {
 		s += " in namespace " + codeSpan(m.Namespace)
 	}
 	if m.Params != nil {
-		s += " for " + codeSpan(ellipsis.Shorten(m.Params.String(), maxChatParams))
+		s += " for " + codeSpan(sheaf.Shorten(m.Params.String(), maxChatParams))
 	}
 	if m.Run != "" {
 		s += ", run " + codeSpan(string(m.Run))
@@ -50,7 +49,7 @@ var markupEscaper = strings.NewReplacer("`", "'", "<", "‹", ">", "›", "@", "
 
 // codeSpan returns s as inline code, in which no service finds markup or mentions.
 func codeSpan(s string) string {
-	s = ellipsis.Shorten(markupEscaper.Replace(oneLine(s)), maxChatMessage)
+	s = sheaf.Shorten(markupEscaper.Replace(oneLine(s)), maxChatMessage)
 	if strings.HasSuffix(s, `\`) { // some services would take the closing backtick as escaped
 		s += "\u200b"
 	}

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -93,5 +93,5 @@ func responseReason(body []byte, receiver *url.URL) string {
 	for _, part := range parts {
 		s = regexp.MustCompile("(?i)"+regexp.QuoteMeta(part)).ReplaceAllLiteralString(s, "…")
 	}
-	return ellipsis.Shorten(s, maxReason)
+	return sheaf.Shorten(s, maxReason)
 }

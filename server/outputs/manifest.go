@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
 // maxLinePrefix is how much of a line is searched for its path. It exceeds the JSON form of the longest path, which takes up

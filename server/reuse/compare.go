@@ -7,7 +7,7 @@ import (
 	"context"
 
 	"github.com/sheaf-run/agent/data/shard"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
 )
 

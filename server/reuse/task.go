@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
-	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
 // The state machine compares sheaf.TaskFacts, and those can never change. The rules in this file are stricter. They need no level,

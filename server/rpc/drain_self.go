@@ -3,7 +3,7 @@ package rpc
 import (
 	"context"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/sheaf"
 )

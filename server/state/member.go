@@ -5,7 +5,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/membership"
+	"github.com/sheaf-run/agent/internal/network/membership"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

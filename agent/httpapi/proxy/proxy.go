@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 )
 
 // role is a server's view of the leadership, which does not change. The leader's RPC address is "leader".

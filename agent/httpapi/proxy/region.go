@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/federation"
-	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/network/federation"
+	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

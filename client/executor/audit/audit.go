@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/data/output/store"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

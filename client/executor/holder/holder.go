@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

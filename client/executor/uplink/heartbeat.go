@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/client/execution"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/session"
 	"github.com/sheaf-run/agent/data/source/httpio"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

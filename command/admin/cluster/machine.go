@@ -15,8 +15,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/membership"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/internal/network/membership"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // Dirs returns where this user's agent has its configuration and its data.

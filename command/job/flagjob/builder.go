@@ -14,10 +14,10 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // Builder builds one job. Set UI, bind the flags that the command has, and call Build or Load once they are parsed.

@@ -15,11 +15,11 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // fileFlags are the flags for the working directory of a job's task.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // describeFiles lists files as "path=content", with * after those that are executable.

@@ -17,9 +17,9 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // jobFlags define a job, or override a jobspec.

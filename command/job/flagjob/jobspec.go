@@ -16,12 +16,12 @@ import (
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // variableFlags are the flags that set a jobspec's variables.

@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
 )
 
 // Missed finds the files next to a jobspec that the tasks of a job have looked for, but that were not sent with it.

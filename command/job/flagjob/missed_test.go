@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // probing returns the trace of a task that has looked for paths in vain.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/jobfiles"
-	"github.com/sheaf-run/agent/internal/shellscript"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 var homeVariable = strings.NewReplacer("$${HOME}/", "~/", "${HOME}/", "~/", `"$HOME"/`, "~/", "$HOME/", "~/", "$${", "${")

@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
 )
 
 // systemPath is the PATH that the exec driver gives a task without one.

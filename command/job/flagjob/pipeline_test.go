@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // TestScriptFilesAreAttached: a task gets what its arguments name and what that imports, and nothing else.

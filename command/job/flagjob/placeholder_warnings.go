@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 var (
@@ -42,7 +42,7 @@ func (p *placeholders) warnings(args []string) (list []string) {
 	}
 	for _, name := range unknown {
 		list = append(list, fmt.Sprintf("{%s} stays as it is: the columns are {%s}", name,
-			ellipsis.Shorten(phrase.Escape(strings.Join(p.columns, "}, {")), output.MaxRowBytes)))
+			sheaf.Shorten(phrase.Escape(strings.Join(p.columns, "}, {")), output.MaxRowBytes)))
 	}
 	return list
 }

@@ -11,10 +11,10 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
 )
 
 // checkCommandNotReplaced returns an error if a file from elsewhere would run in place of the command in dir.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/jobfiles"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
 )
 
 // maxCheckedRows is the number of rows that are checked for paths.

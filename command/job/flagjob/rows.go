@@ -12,9 +12,9 @@ import (
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // TableSize returns the size in bytes of the job's rows if they were read from a file, and otherwise 0.

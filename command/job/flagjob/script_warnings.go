@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
-	"github.com/sheaf-run/agent/internal/jobfiles"
-	"github.com/sheaf-run/agent/internal/scriptscan"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // plainWord matches values that no shell splits, expands or runs.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/userfiles/treetest"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/treetest"
 )
 
 // shellJob returns a job with the input "in", whose source is raw in dir.

@@ -21,7 +21,6 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -98,7 +97,7 @@ func (r *Printer) lostError() error {
 	for _, i := range slices.Sorted(maps.Keys(r.lost)) {
 		lost = lost.Add(i)
 	}
-	return sheaf.Unavailable.Errorf("the logs of partition %s are lost with their outputs", ellipsis.Shorten(lost.String(), 60)).
+	return sheaf.Unavailable.Errorf("the logs of partition %s are lost with their outputs", sheaf.Shorten(lost.String(), 60)).
 		WithHintf("`agent job retry -lost %s` makes them again", r.Conn.RunArgs(sheaf.RunID(r.Run)))
 }
 
@@ -125,7 +124,7 @@ func (r *Printer) attemptError() error {
 	}
 	if len(missing) > 0 {
 		r.UI.Warn(fmt.Sprintf("no log of attempt %d at partition %s: it has not started, or its node is unavailable",
-			r.Options.Attempt, ellipsis.Shorten(missing.String(), 60)))
+			r.Options.Attempt, sheaf.Shorten(missing.String(), 60)))
 	}
 	return nil
 }

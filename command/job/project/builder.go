@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // maxPrivateBytes is the size up to which each slot gets a writable copy of a path that the command or -with names.

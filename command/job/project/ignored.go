@@ -9,10 +9,10 @@ import (
 	"path"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
-	"github.com/sheaf-run/agent/internal/userfiles/move"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // These bound the search of ignored directories, which may hold all the user's data.

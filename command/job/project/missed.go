@@ -6,10 +6,10 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/subpath"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // maxMissed bounds the paths that are kept. A warning names only a few.

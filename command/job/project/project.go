@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 const (

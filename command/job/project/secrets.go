@@ -5,7 +5,7 @@ import (
 	"path"
 	"path/filepath"
 
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // leadsToSecret reports whether a path is a secret, or is in a directory of them.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // AddSiblings is AddItem for up to limit small files that are named after an item and lie beside it, such as a.log for a.txt, and that do

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
-	"github.com/sheaf-run/agent/internal/userfiles/move"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // walker adds a file, or a directory with what is below it.

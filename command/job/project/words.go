@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // systemDirs have the files that every node has of its own.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/inode"
-	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // fileStat has the attributes that change with a file. For an entry that is not a local file, only size is set.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/schemes"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/schemes"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // Tree describes what to upload.

@@ -2,7 +2,7 @@ package cmdline
 
 import (
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 )
 
 // AppendedOuts returns the final paths of the files in {out} that tasks append to before they name them in any other way.

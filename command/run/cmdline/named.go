@@ -11,8 +11,8 @@ import (
 	"mvdan.cc/sh/v3/pattern"
 	"mvdan.cc/sh/v3/syntax"
 
-	"github.com/sheaf-run/agent/internal/scriptscan"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // NamedPaths returns a function that lists the paths that the command may derive from a member, such as {.}.meta and ref/{n}_*.fa, as

@@ -8,8 +8,8 @@ import (
 	"mvdan.cc/sh/v3/pattern"
 
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/internal/scriptscan"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // firstMarker is the first of the private-use characters that stand for the placeholders of a script while it is expanded.

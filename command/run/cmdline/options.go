@@ -2,7 +2,7 @@ package cmdline
 
 import (
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 )
 
 // warnOptions warns about the first argument whose values look like several options, or like none.

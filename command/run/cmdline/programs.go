@@ -9,8 +9,8 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/internal/modifier"
-	"github.com/sheaf-run/agent/internal/scriptscan"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // checkPrograms finds what the command's own code may get otherwise than its author expects.

@@ -9,7 +9,7 @@ import (
 	"mvdan.cc/sh/v3/pattern"
 
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 )
 
 // Name is a word of a command that may name files.

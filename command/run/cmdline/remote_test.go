@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/internal/shellscript/shelltest"
+	"github.com/sheaf-run/agent/jobspec/shellscript/shelltest"
 )
 
 // TestNamesOmitInterpreterAndUnexpandedVariables: absolute names cause a warning, which these do not deserve.

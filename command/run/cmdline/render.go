@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 )
 
 // Render returns the command of a partition as a line for a shell. {out} is the final path below -o. Without a plan, Render

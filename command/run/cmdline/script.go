@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

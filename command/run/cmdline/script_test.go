@@ -12,7 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/data/rows"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

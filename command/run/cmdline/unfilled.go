@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/records"
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // caveats notes the tasks whose results are less than they seem. A task has the stdout and the outputs of its last attempt only: those of

@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // receiver counts the partitions whose files it is asked to move.

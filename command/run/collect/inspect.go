@@ -11,10 +11,10 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // inspector does the reading for the successes of tasks in place concurrently, if that takes round trips to a server. Only the renames

@@ -4,10 +4,10 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/userfiles/removals"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/removals"
 )
 
 // noteRemovals passes on what a partition has removed, before its files are moved. trace may be nil. The caller holds mu.

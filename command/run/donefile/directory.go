@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // checkDirectory returns an error if a line names a pending item by another path: from here through a link, or else from the directory

@@ -13,8 +13,8 @@ import (
 
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // The events of a log. A line has one of them, and a quoted value.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/rows"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // readLines reads the items from stdin. They are files if all of them exist.

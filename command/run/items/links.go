@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/subpath"
+	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
 // descent is the walk of one **. It follows links only after all real directories, so that it enters each directory once, and by its

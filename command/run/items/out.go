@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
 // maxName is the longest name of a file in bytes on common file systems.

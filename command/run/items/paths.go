@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/subpath"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/subpath"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // listedPath marks, in List.skips, a path that the user has listed instead of a glob.

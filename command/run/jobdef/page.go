@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/internal/ellipsis"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -44,5 +44,5 @@ func pageTitle(command []string) string {
 	if call, ok := shellscript.FindShell(command); ok && call.Name == path.Base(command[0]) {
 		command = command[call.Script : call.Script+1]
 	}
-	return ellipsis.Shorten(strings.Join(strings.Fields(strings.Join(command, " ")), " "), maxTitleBytes)
+	return sheaf.Shorten(strings.Join(strings.Fields(strings.Join(command, " ")), " "), maxTitleBytes)
 }

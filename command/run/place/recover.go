@@ -7,8 +7,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/userfiles/move"
 	"github.com/sheaf-run/agent/launch"
+	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // removeScript removes the directory $1. It does so again, because a task that was starting may have created its {out} meanwhile.

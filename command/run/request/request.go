@@ -5,7 +5,7 @@ import (
 	"cmp"
 
 	"github.com/sheaf-run/agent/command/target"
-	"github.com/sheaf-run/agent/internal/userfiles/removals"
+	"github.com/sheaf-run/agent/userfiles/removals"
 )
 
 // Request is a checked invocation of `agent run`. No step changes it.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/resume/uptodate"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // LogOpener opens the stdout of a partition.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // statStdin returns the caller's stdin and its attributes, or nil if it is no open file.

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/pieces"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
-	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxLabelBytes limits the name of an item, or a task's message, within a line for the user.
@@ -92,4 +92,4 @@ func (w *Work) Label(partition int) string {
 }
 
 // Shorten cuts a label or a task's message, so that it fits into a line for the user.
-func Shorten(s string) string { return ellipsis.Shorten(s, maxLabelBytes) }
+func Shorten(s string) string { return sheaf.Shorten(s, maxLabelBytes) }

@@ -19,8 +19,8 @@ import (
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/network/tunnel"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/launch"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -5,8 +5,8 @@ import (
 
 	"github.com/charmbracelet/x/ansi"
 
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // MaxRowBytes limits how much of a partition's row or sweep values is shown.
@@ -23,5 +23,5 @@ func Indent(s, indent string) string {
 
 // Truncate cuts s to n columns, including an ellipsis.
 func Truncate(s string, n int) string {
-	return ansi.Truncate(s, max(n, 1), ellipsis.Mark)
+	return ansi.Truncate(s, max(n, 1), sheaf.Ellipsis)
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -188,12 +187,12 @@ func printFailures(ui *output.UI, w io.Writer, s sheaf.RunSummary) {
 	for _, g := range s.Failures {
 		row := ""
 		if g.Row != nil {
-			row = " (" + ellipsis.Shorten(phrase.Escape(g.Row.String()), output.MaxRowBytes) + ")"
+			row = " (" + sheaf.Shorten(phrase.Escape(g.Row.String()), output.MaxRowBytes) + ")"
 			if g.Count > 1 {
 				row = " (the first: " + row[2:]
 			}
 		}
-		partitions := ellipsis.Shorten(g.Partitions.String(), maxRangesBytes)
+		partitions := sheaf.Shorten(g.Partitions.String(), maxRangesBytes)
 		fmt.Fprintf(w, "  %s × partition %s%s: %s\n", phrase.Comma(g.Count), partitions, row, phrase.Escape(ui.NameFlags(g.Message)))
 		if len(g.Inputs) > 0 {
 			fmt.Fprintln(w, "    input:", failedInputs(g))
@@ -259,7 +258,7 @@ func PrintLogGaps(w io.Writer, s sheaf.RunSummary) {
 			noun = "partitions"
 		}
 		warning := fmt.Sprintf("%s bytes are missing in the %s of %s %s: the output exceeded the limit",
-			phrase.Comma(g.Missing), g.Log, noun, ellipsis.Shorten(g.Partitions.String(), maxRangesBytes))
+			phrase.Comma(g.Missing), g.Log, noun, sheaf.Shorten(g.Partitions.String(), maxRangesBytes))
 		if g.Log == "stdout" {
 			warning += "; write large data to an output instead"
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/via/mirror"
-	"github.com/sheaf-run/agent/internal/userfiles/removals"
+	"github.com/sheaf-run/agent/userfiles/removals"
 )
 
 // findRemovals reads what the runs that are not settled have logged. isWhole says that the snapshot lists the whole mirror; otherwise

@@ -18,9 +18,9 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/mirror"
-	"github.com/sheaf-run/agent/internal/userfiles/removals"
 	"github.com/sheaf-run/agent/resume/localrun"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/removals"
 )
 
 // maxLoginMessage is how much of the output of a failed login shell is shown.

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // Scan is the listing of one side, with what was needed to get it.

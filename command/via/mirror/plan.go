@@ -5,8 +5,8 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Op is what an action does.

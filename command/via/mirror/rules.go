@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
-	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // Class says in which directions a path travels.

@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/subpath"
+	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
 // Kind is the type of a path. The values are stored.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/internal/userfiles/ignore"
-	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/leaktest"
+	"github.com/sheaf-run/agent/internal/testkit/leaktest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -1,4 +1,4 @@
-// Package builtin links the packages that the table in internal/schemes names.
+// Package builtin links the packages that the table in sheaf/schemes names.
 package builtin
 
 //go:generate go test -run TestProviders -update

@@ -13,7 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/sourcetest"
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

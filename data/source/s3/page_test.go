@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 )
 
 func TestEmptyElementReplacesField(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 )
 
 // randomKeys returns keys in order, with directories in directories, keys that are prefixes of others, and characters

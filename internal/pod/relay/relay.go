@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"github.com/sheaf-run/agent/internal/tunnel"
+	"github.com/sheaf-run/agent/internal/network/tunnel"
 )
 
 const (

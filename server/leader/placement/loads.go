@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/leader/tracker"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/scheduler"

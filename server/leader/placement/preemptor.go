@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/leader/quota"
 	"github.com/sheaf-run/agent/server/scheduler"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/multiregion"

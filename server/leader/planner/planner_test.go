@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/leaktest"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/leaktest"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader/planner"
 	"github.com/sheaf-run/agent/server/scheduler"

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Limits of the work on the tail of a run. e2e/tails measures their effect.
+// Limits of the work on the tail of a run. e2e/cmd/tails measures their effect.
 const (
 	// MaxOverlap is the fraction of a run's work that may be done twice: the time in which two attempts at a partition overlap, relative to
 	// the time of all attempts.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/leader/placement"
 	"github.com/sheaf-run/agent/server/leader/planner"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/leader/straggler"
 	"github.com/sheaf-run/agent/server/state"
 )

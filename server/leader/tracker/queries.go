@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/leader/straggler"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/scheduler"

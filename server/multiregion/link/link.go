@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"github.com/sheaf-run/agent/internal/federation"
+	"github.com/sheaf-run/agent/internal/network/federation"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/multiregion/share"

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader/planner"
 	"github.com/sheaf-run/agent/server/multiregion/share"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/multiregion/share"
 	"github.com/sheaf-run/agent/server/state"

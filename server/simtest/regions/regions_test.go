@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/seeded"
+	"github.com/sheaf-run/agent/internal/testkit/seeded"
 )
 
 var (

@@ -18,8 +18,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/data/bucket"
-	"github.com/sheaf-run/agent/internal/delivery"
 	"github.com/sheaf-run/agent/internal/filelock"
+	"github.com/sheaf-run/agent/internal/network/delivery"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

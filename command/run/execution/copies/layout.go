@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // layout translates between the paths of this machine and those of a task.

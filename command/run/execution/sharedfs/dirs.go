@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/shareddir"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/userfiles/move"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // A path that a task derives from {out} may lead above the output directory. So the directories of the tasks are in a mirror of its

@@ -5,8 +5,8 @@ import (
 
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // Consumption is what the trace of a task shows.

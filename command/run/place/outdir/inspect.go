@@ -6,8 +6,8 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
 	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // inspection has what a commit would otherwise ask the server of a network file system, one partition after the other.

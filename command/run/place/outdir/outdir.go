@@ -19,8 +19,8 @@ import (
 
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/internal/userfiles/move"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 const (

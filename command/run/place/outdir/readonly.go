@@ -4,7 +4,7 @@ import (
 	"os"
 	"path"
 
-	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // ownerWrite is the permission that a move needs in its directory.

@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"github.com/sheaf-run/agent/internal/filelock"
-	"github.com/sheaf-run/agent/internal/userfiles/move"
-	"github.com/sheaf-run/agent/internal/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // lock claims a staging directory.

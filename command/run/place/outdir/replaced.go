@@ -4,9 +4,9 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/userfiles/move"
-	"github.com/sheaf-run/agent/internal/userfiles/removals"
 	"github.com/sheaf-run/agent/resume/onlycopy"
+	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/removals"
 )
 
 // Guard has what a commit needs to know about the files that it replaces. Each field may be nil.

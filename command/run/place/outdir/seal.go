@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/userfiles/move"
 	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // unsentPrefix begins the name of a directory with the files of tasks that have consumed their items. It outlasts its run.

@@ -11,7 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/job/project"
-	"github.com/sheaf-run/agent/internal/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // File is a file, link or empty directory that a task has created or changed.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/internal/inode"
-	"github.com/sheaf-run/agent/internal/userfiles/move"
-	"github.com/sheaf-run/agent/internal/userfiles/openfiles"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/openfiles"
 )
 
 // Receiver moves returned files into place. Its methods must not be called concurrently.
