@@ -240,7 +240,7 @@ pool-test: system-packages ## test SSH, Slurm, Apptainer and Kubernetes at full 
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/pools ./e2e/ssh -long
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e -run TestResultsOutliveTransientClients -long
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/operations -run '(TestRecipes|TestOneLiners)/^(ssh|slurm)$$' -long
-	$(AS_ROOT) e2e/pools/with-conda apptainer apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./drivers/apptainer
+	$(AS_ROOT) e2e/pools/with-conda apptainer apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./drivers/containerexec
 	$(AS_ROOT) e2e/pools/with-conda apptainer apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./e2e/pools -run Apptainer
 	$(AS_ROOT) e2e/pools/with-conda kube-apiserver 'kubernetes-server=1.34 kubernetes-client=1.34 etcd' \
 	  $(LONG_TEST) -tags $(TAGS),kubernetes -timeout 30m ./e2e/pools -run Kubernetes

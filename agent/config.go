@@ -93,7 +93,7 @@ type ServerConfig struct {
 	// that bootstraps its cluster alone creates one in its data directory.
 	SecretsKeyFile string `hcl:"secrets_key_file,optional"`
 
-	// MaxLevel keeps the log of the cluster at this level or below, so that its servers can go back to earlier versions.
+	// MaxLevel keeps the log of the cluster at this level or below, so that its servers can go back to the previous release.
 	MaxLevel *int `hcl:"max_level,optional"`
 
 	Heartbeat *HeartbeatConfig `hcl:"heartbeat,block"`

@@ -73,9 +73,6 @@ type Client struct {
 	current atomic.Int32 // index of the agent in use
 	conf    Config
 	http    *http.Client
-
-	direct   atomic.Bool // the agent is in Config.Region, and too old for the paths that name a region
-	forwards atomic.Bool // the agent has served such a path
 }
 
 // New creates a client without connecting. A malformed address is an Invalid error.
@@ -145,14 +142,10 @@ func (r Read) values() url.Values {
 // do sends a request to the client's region and returns the reply if it succeeded. The caller closes its body. A request
 // body of type io.Reader is sent as is.
 func (c *Client) do(ctx context.Context, method, path string, q url.Values, body any, header http.Header) (*http.Response, error) {
-	send := c.doWithFailover
 	if c.conf.Region != "" {
-		send = c.doInRegion
+		path = regionPath(c.conf.Region, path)
 	}
-	resp, err := send(ctx, method, path, q, body, header)
-	if repeat, ok := withStatedResources(body, err); ok {
-		resp, err = send(ctx, method, path, q, repeat, header)
-	}
+	resp, err := c.doWithFailover(ctx, method, path, q, body, header)
 	return resp, explainOldServers(body, err)
 }
 

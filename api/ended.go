@@ -57,8 +57,7 @@ const (
 )
 
 // Ended calls each once for every partition of a run, as soon as it has ended. Cancelled partitions are left out. It returns nil
-// when no further partition will end, and resumes a broken stream for up to a minute. Agents of 0.2.0 and earlier return an error of
-// class NotFound.
+// when no further partition will end, and resumes a broken stream for up to a minute.
 func (c *Client) Ended(ctx context.Context, run string, o EndedOptions, each func(Ended) error) error {
 	var seen partitionSet
 	for _, r := range o.Skip {

@@ -109,21 +109,9 @@ type LevelWait struct {
 	Reason   string `json:"reason"`   // why it blocks
 }
 
-// Levels returns the level of the log's format, and what holds it back. While a server of 0.1.0 leads, that
-// is this server, and the level is 0.
+// Levels returns the level of the log's format, and what holds it back.
 func (c *Client) Levels(ctx context.Context) (Levels, error) {
-	out, err := get[Levels](ctx, c, "/v1/operator/level")
-	if sheaf.ClassOf(err) != sheaf.NotFound || c.conf.Stale {
-		return out, err
-	}
-	peers, err := c.RaftPeers(ctx, false)
-	for _, p := range peers {
-		if p.Leader {
-			out.Waits = append(out.Waits,
-				LevelWait{Server: p, Reason: "it leads and is of version 0.1.0: upgrade it to see what the others support"})
-		}
-	}
-	return out, err
+	return get[Levels](ctx, c, "/v1/operator/level")
 }
 
 // RaftPeers lists the servers. With stale, the agent responds from its own state and leaves out their health.

@@ -21,7 +21,7 @@ func (c *Client) Pool(ctx context.Context, name string) (sheaf.PoolStatus, error
 	return call[sheaf.PoolStatus](ctx, c, http.MethodGet, poolPath(name), nil, nil)
 }
 
-// AwaitDemand is [Client.Pool], but waits up to a time while no work needs the pool. Servers of 0.8.0 reject that as invalid.
+// AwaitDemand is [Client.Pool], but waits up to a time while no work needs the pool.
 func (c *Client) AwaitDemand(ctx context.Context, name string, limit time.Duration) (sheaf.PoolStatus, error) {
 	return call[sheaf.PoolStatus](ctx, c, http.MethodGet, poolPath(name), url.Values{"wait": {limit.String()}}, nil)
 }

@@ -2,15 +2,9 @@ package api
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
-
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Region is a region of the federation, as the responding region sees it.
@@ -96,88 +90,4 @@ func (c *Client) RegionStatus(ctx context.Context) ([]Region, error) {
 // regionPath returns the path that reaches an endpoint in a region.
 func regionPath(region, path string) string {
 	return "/v1/region/" + region + "/" + strings.TrimPrefix(strings.TrimPrefix(path, "/v1"), "/")
-}
-
-// doInRegion sends a request to the client's region. An agent of 0.1.0 knows only its own region: the
-// request then goes to the agent itself if that is the region, and fails otherwise.
-func (c *Client) doInRegion(ctx context.Context, method, path string, q url.Values, body any, header http.Header) (*http.Response, error) {
-	if _, isStream := body.(io.Reader); isStream && !c.forwards.Load() && !c.direct.Load() {
-		// The body cannot be sent twice, so a request without one finds out whether the agent knows the path.
-		resp, err := c.doInRegion(ctx, http.MethodGet, "/livez", nil, nil, nil)
-		if err != nil {
-			return nil, err
-		}
-		resp.Body.Close()
-	}
-	if !c.direct.Load() {
-		resp, err := c.doWithFailover(ctx, method, regionPath(c.conf.Region, path), q, body, header)
-		if !isUnknownRegionRoute(err) {
-			if err == nil {
-				c.forwards.Store(true)
-			}
-			return resp, err
-		}
-		if err := c.checkOwnRegion(ctx); err != nil {
-			return nil, err
-		}
-		c.direct.Store(true)
-	}
-	return c.doWithFailover(ctx, method, path, q, body, header)
-}
-
-// isUnknownRegionRoute reports whether an agent does not have the routes below /v1/region/. Agents of 0.1.0 show that only in the message.
-func isUnknownRegionRoute(err error) bool {
-	e, ok := errors.AsType[*sheaf.Error](err)
-	return ok && e.Class == sheaf.NotFound && strings.HasPrefix(e.Msg, sheaf.MsgUnknownRoute) &&
-		strings.Contains(e.Msg, " /v1/region/")
-}
-
-// checkOwnRegion returns an error unless the agent, which is of 0.1.0, is in the client's region.
-func (c *Client) checkOwnRegion(ctx context.Context) error {
-	fail := func(class sheaf.Class, reason string) error {
-		return class.Errorf("the agent at %s cannot pass requests on to region %q: %s", c.currentURL().Host, c.conf.Region, reason).
-			WithField("region").WithHintf("upgrade it, or connect to an agent of region %s with -address or SHEAF_ADDR", c.conf.Region)
-	}
-	resp, err := c.doWithFailover(ctx, http.MethodGet, "/v1/agent/self", nil, nil, nil)
-	if class := sheaf.ClassOf(err); err != nil && class != sheaf.NoIdentity && class != sheaf.Denied {
-		return err
-	}
-	if err == nil {
-		self, err := decode[Self](resp, nil)
-		if err != nil {
-			return err
-		}
-		if self.Region != c.conf.Region {
-			return fail(sheaf.Unsupported, fmt.Sprintf("its version %s knows only its own region, %q", self.Version, self.Region))
-		}
-		return nil
-	}
-	// The token may not read the agent's region, but the certificate names it, too.
-	if resp, err = c.doWithFailover(ctx, http.MethodGet, "/livez", nil, nil, nil); err != nil {
-		return err
-	}
-	resp.Body.Close()
-	region := ""
-	if resp.TLS != nil && len(resp.TLS.PeerCertificates) > 0 {
-		region = certificateRegion(resp.TLS.PeerCertificates[0].DNSNames)
-	}
-	switch region {
-	case c.conf.Region:
-		return nil
-	case "":
-		return fail(sheaf.Denied, "its version is too old, and the token may not read whether that is its own region")
-	}
-	return fail(sheaf.Unsupported, fmt.Sprintf("its version is too old and knows only its own region, %q", region))
-}
-
-// certificateRegion returns the region in the names of an agent's certificate, ROLE.REGION.sheaf and NAME.ROLE.REGION.sheaf.
-func certificateRegion(names []string) string {
-	shortest := ""
-	for _, name := range names {
-		if prefix, ok := strings.CutSuffix(name, ".sheaf"); ok && (shortest == "" || len(prefix) < len(shortest)) {
-			shortest = prefix
-		}
-	}
-	_, region, _ := strings.Cut(shortest, ".")
-	return region
 }

@@ -8,7 +8,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/stall"
@@ -25,10 +24,8 @@ const (
 	agentDefaultWait = time.Minute
 	// missedHeartbeats is how many heartbeats a stream may miss.
 	missedHeartbeats = 3
-	// usualHeartbeat is assumed for agents before 0.6.0, which do not send HeaderHeartbeat.
+	// usualHeartbeat is assumed if a proxy has dropped HeaderHeartbeat.
 	usualHeartbeat = 10 * time.Second
-	// maxDoublings bounds that assumption, at about three hours.
-	maxDoublings = 10
 )
 
 // heartbeatRoutes stream a line at least once in an interval.
@@ -55,7 +52,6 @@ func isRoute(routes []string, u *url.URL) bool {
 // silenceGuard is the transport of a Client.
 type silenceGuard struct {
 	*http.Transport
-	doublings atomic.Int32 // of usualHeartbeat: one for each stream without HeaderHeartbeat that has expired
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -79,14 +75,14 @@ func (g *silenceGuard) RoundTrip(req *http.Request) (*http.Response, error) {
 		g.noteSilence(err)
 		return nil, err
 	}
-	resp.Body = &guardedBody{ReadCloser: resp.Body, guard: g, isGuess: hasHeartbeats && resp.Header.Get(HeaderHeartbeat) == ""}
+	resp.Body = &guardedBody{ReadCloser: resp.Body, guard: g}
 	return resp, nil
 }
 
 func (g *silenceGuard) streamLimit(resp *http.Response) time.Duration {
 	interval, err := time.ParseDuration(resp.Header.Get(HeaderHeartbeat))
 	if err != nil || interval <= 0 {
-		interval = usualHeartbeat << min(g.doublings.Load(), maxDoublings)
+		interval = usualHeartbeat
 	}
 	return missedHeartbeats * max(interval, time.Second) // a busy agent sends shorter ones late
 }
@@ -108,17 +104,13 @@ func isSilence(err error) bool {
 // guardedBody makes a silence in a response an error of class Unavailable.
 type guardedBody struct {
 	io.ReadCloser
-	guard   *silenceGuard
-	isGuess bool // its limit assumes the interval of heartbeats
+	guard *silenceGuard
 }
 
 func (b *guardedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if !b.guard.noteSilence(err) {
 		return n, err
-	}
-	if b.isGuess {
-		b.guard.doublings.Add(1)
 	}
 	return n, sheaf.Unavailable.New("read the agent's response").WithCause(err).WithHint(sheaf.HintTryAgain)
 }

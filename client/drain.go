@@ -4,11 +4,7 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/sheaf-run/agent/client/session"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -42,9 +38,6 @@ func (d selfDrain) call(ctx context.Context, step wire.DrainSelfRequest_Step) (*
 			return nil, sheaf.Unavailable.New("there is no leader").WithCause(err)
 		}
 		resp, err := leader.DrainSelf(ctx, req)
-		if status.Code(err) == codes.Unimplemented {
-			return nil, sheaf.Unsupported.Errorf("the leader does not support level %d", level.Pools)
-		}
 		if err == nil || wait.Sleep(ctx, drainPoll) != nil {
 			return resp, err
 		}

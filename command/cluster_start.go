@@ -136,7 +136,7 @@ func describeMember(ctx context.Context, ui *output.UI, conf agentConfig) {
 		conf.Name, conf.Cluster.Role, cmp.Or(healthyDrivers(sheaf.Node{Drivers: node.Drivers}), "none"))
 }
 
-// awaitNode returns the leader's view of a member's client, or nil. Servers before 0.7.0 send none.
+// awaitNode returns the leader's view of a member's client, or nil.
 func awaitNode(ctx context.Context, m *membership.Member) *membership.Node {
 	ctx, cancel := context.WithTimeout(ctx, probeWait)
 	defer cancel()

@@ -49,7 +49,7 @@ func namespaceDelete(e *env) *cobra.Command {
 				names = append(names, job.Name)
 			}
 			switch {
-			case listErr != nil && sheaf.ClassOf(listErr) != sheaf.NotFound: // 0.1.0 has no standing jobs
+			case listErr != nil:
 				e.ui.Warnf("any standing jobs of the namespace were deleted too; they could not be listed: %v", listErr)
 			case len(names) > 0:
 				e.ui.Warnf("deleted %s with the namespace: %s", phrase.Count(len(names), "standing job"), strings.Join(names, ", "))

@@ -135,9 +135,6 @@ func partitionStatus(e *env) *cobra.Command {
 				return err
 			}
 			attempts, err := client.Tries(ctx, run, index)
-			if sheaf.ClassOf(err) == sheaf.NotFound { // the partition exists, but 0.1.0 does not list attempts
-				return nil
-			}
 			if err != nil {
 				return err
 			}

@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 func regionList(e *env) *cobra.Command {
@@ -22,11 +20,6 @@ func regionList(e *env) *cobra.Command {
 			"To see the regions from another one, add -region.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			regions, err := client.RegionStatus(ctx)
-			// If it is not the selected region that was not found, it is the route.
-			apiErr, ok := errors.AsType[*sheaf.Error](err)
-			if ok && apiErr.Class == sheaf.NotFound && apiErr.Field != "region" {
-				return sheaf.Unsupported.New("the servers are of an earlier version, which knows no other regions").WithHint("upgrade them")
-			}
 			if err != nil {
 				return err
 			}

@@ -18,7 +18,7 @@ const release = "0.9.0"
 // commitDigits is how much of a commit a version shows.
 const commitDigits = 8
 
-// programVersion returns the release with its commit, as in 0.5.0+0123abcd. That is the one that the linker has set, or that Go has
+// programVersion returns the release with its commit, as in 1.2.3+0123abcd. That is the one that the linker has set, or that Go has
 // recorded.
 func programVersion(commit string, info *debug.BuildInfo) string {
 	if commit == "" && info != nil {

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/acl"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/sheaf"
@@ -172,12 +171,8 @@ func (s *Server) DeleteToken(ctx context.Context, accessor string) (uint64, erro
 
 // PutPolicy creates or replaces a policy. Its rules must parse.
 func (s *Server) PutPolicy(ctx context.Context, p sheaf.Policy) (uint64, error) {
-	parsed, err := acl.Parse(p.Name, []byte(p.Rules))
-	if err != nil {
+	if _, err := acl.Parse(p.Name, []byte(p.Rules)); err != nil {
 		return 0, err
-	}
-	if parsed.DeniesExec() && s.store.Snapshot().Level() < level.Teams {
-		return 0, s.levelError("policies that deny exec", level.Teams)
 	}
 	c := &fsm.ACLPolicy{Name: p.Name, Description: p.Description, Rules: p.Rules}
 	return s.writeReplicated(ctx, &fsm.WriteACL{PutPolicies: []*fsm.ACLPolicy{c}})

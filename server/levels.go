@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/sheaf"
@@ -35,9 +37,9 @@ func ownLevel(limit *int) (uint32, error) {
 	switch {
 	case limit == nil:
 		return level.Newest, nil
-	case *limit < level.First || *limit > level.Newest:
+	case *limit < level.Floor || *limit > level.Newest:
 		return 0, sheaf.Invalid.Errorf("max_level is %d", *limit).WithField("server.max_level").
-			WithLimitf("%d to %d", level.First, level.Newest).WithHint("remove max_level to use every level that all servers support")
+			WithLimitf("%d to %d", level.Floor, level.Newest).WithHint("remove max_level to use every level that all servers support")
 	}
 	return uint32(*limit), nil
 }
@@ -81,14 +83,51 @@ func (s *Server) joinRejection(ctx context.Context, m consensus.Member) string {
 		return "it is no member of the cluster: join it with `agent cluster join`"
 	}
 	current := snap.Level()
-	if current == level.First {
-		return ""
-	}
 	_, supported, err := s.peers.stats(ctx, m.Address)
 	if err != nil || supported >= current {
 		return "" // a server that does not respond rejects the log by itself, if it has to
 	}
 	return fmt.Sprintf("the log is at level %d, and version %s supports levels up to %d: upgrade it", current, m.Version, supported)
+}
+
+// checkPeerLevels returns a [*consensus.StepDownError] if another server responds that it is below the floor. A silent server does not
+// count: one dead server would lock the cluster.
+func (s *Server) checkPeerLevels(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	members := slices.DeleteFunc(s.Members(), func(m Member) bool {
+		return m.ID == s.config.ID || !slices.ContainsFunc(s.node.Peers(), func(p consensus.Peer) bool { return p.ID == m.ID })
+	})
+	var queries errgroup.Group
+	for _, m := range members {
+		queries.Go(func() error {
+			_, supported, err := s.peers.stats(ctx, m.Address)
+			if err != nil {
+				return nil //nolint:nilerr // it is silent
+			}
+			s.levels.record(m.Address, supported)
+			if err := level.CheckFloor("server "+cmp.Or(m.Name, m.ID), supported); err != nil {
+				return &consensus.StepDownError{Successor: consensus.Peer{ID: m.ID, Address: m.Address}, Cause: err}
+			}
+			return nil
+		})
+	}
+	return queries.Wait()
+}
+
+// CheckFloor returns an error while this server's copy of the log is below the floor.
+func (s *Server) CheckFloor(ctx context.Context) error {
+	if s.Snapshot().Level() >= level.Floor {
+		return nil
+	}
+	if err := s.VerifyStale(ctx); err != nil { // it may still replay its log
+		return err
+	}
+	if current := s.Snapshot().Level(); current < level.Floor {
+		return sheaf.Unavailable.Errorf("the log is at level %d, and this version needs level %d", current, level.Floor).
+			WithHint("`agent operator level` shows which servers hold it back")
+	}
+	return nil
 }
 
 // supportedLevel returns the highest level that all servers of the cluster support, and a channel that is closed when it may

@@ -6,7 +6,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -40,7 +39,7 @@ func quotaWarnings(snap *state.Snapshot, q state.Quota) (warnings []string) {
 	if len(q.Guarantee) == 0 && len(q.Limit.Public().Devices) == 0 {
 		return nil
 	}
-	capacity, guaranteed, outdated := state.Amounts{}, state.Amounts{}, 0
+	capacity, guaranteed := state.Amounts{}, state.Amounts{}
 	for n := range snap.Nodes() {
 		if n.Status != sheaf.NodeReady {
 			continue
@@ -48,9 +47,6 @@ func quotaWarnings(snap *state.Snapshot, q state.Quota) (warnings []string) {
 		capacity[state.Cores] += int64(n.Resources.CPU) * 1000 / int64(max(n.CPUFor(sheaf.Resources{Cores: 1}), 1))
 		for _, d := range n.Devices() {
 			capacity[d.Kind] += int64(d.Count)
-		}
-		if level.ForNode(n.Attributes) < level.Teams {
-			outdated++
 		}
 	}
 	for _, other := range snap.Quotas() {
@@ -66,9 +62,6 @@ func quotaWarnings(snap *state.Snapshot, q state.Quota) (warnings []string) {
 		if _, device := q.Limit.Public().Devices[resource]; device && capacity[resource] == 0 && q.Guarantee[resource] == 0 {
 			warnings = append(warnings, fmt.Sprintf("no node has a device of the kind %q at present", resource))
 		}
-	}
-	if outdated > 0 && len(q.Guarantee) > 0 {
-		warnings = append(warnings, fmt.Sprintf("the clients of %d nodes are too old to preempt work: upgrade them", outdated))
 	}
 	return warnings
 }

@@ -160,7 +160,7 @@ func (s *Server) replicateACLs(ctx context.Context, t *leader.Term) {
 	if f != nil && f.Authoritative() != f.Name() {
 		follower := &aclsync.Follower{
 			Region: f.Authoritative(), ACL: s.config.ACL, Snapshot: s.store.Snapshot, Apply: apply,
-			Connect: f.Connect, Changed: f.Changed, Level: s.node.Changed, Logger: s.config.Logger,
+			Connect: f.Connect, Changed: f.Changed, Logger: s.config.Logger,
 		}
 		s.regions.follower.Store(follower)
 		defer s.regions.follower.Store(nil)

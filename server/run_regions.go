@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/server/multiregion"
@@ -49,15 +48,6 @@ func (s *Server) Slots(job sheaf.Job) int {
 		return 0
 	}
 	return t.Evaluator.RegionSlots(s.store.Snapshot(), &job, nil)[""]
-}
-
-// CheckMultiregionLevel returns an error if this region cannot take part in runs over several regions, because the level of its
-// log is too low. Only the leader knows which servers hold it back.
-func (s *Server) CheckMultiregionLevel() error {
-	if !s.IsLeader() || s.store.Snapshot().Level() >= level.Regions {
-		return nil
-	}
-	return s.levelError("runs over several regions", level.Regions)
 }
 
 // federationName returns the name of this region in its federation, or "".

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/events"
@@ -119,9 +118,6 @@ func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, 
 		return RunResult{}, err
 	}
 	if job.Multiregion != nil {
-		if err := s.CheckMultiregionLevel(); err != nil { // earlier versions would ignore the block
-			return RunResult{}, err
-		}
 		if err := s.checkRegionsKnown(id, job.Multiregion); err != nil {
 			return RunResult{}, err
 		}
@@ -133,12 +129,6 @@ func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, 
 	if err != nil {
 		return RunResult{}, fmt.Errorf("encode the job: %w", err)
 	}
-	if snap := s.Snapshot(); snap.Level() < level.Teams && snap.Run(id) == nil {
-		if _, _, err := snap.Pinned(job); err != nil && sheaf.ClassOf(err) == sheaf.Conflict { // the state machine reports the others
-			return RunResult{}, err
-		}
-	}
-	b = state.JobJSONAt(s.Snapshot().Level(), b)
 	c := &fsm.RegisterJob{Run: string(id), JobJson: b, Held: opts.Paused, Rerun: opts.Rerun, Submitter: s.submitter(ctx)}
 	if job.Multiregion != nil {
 		c.Home = s.federationName()
@@ -207,7 +197,7 @@ func (s *Server) Cancel(ctx context.Context, id sheaf.RunID) (RunResult, error) 
 
 // Change changes the scheduling of an active run.
 func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (RunResult, error) {
-	c := &fsm.ChangeRun{Run: string(id), Held: change.Paused, Management: change.Management && s.Snapshot().Level() >= level.Teams}
+	c := &fsm.ChangeRun{Run: string(id), Held: change.Paused, Management: change.Management}
 	for _, x := range []struct {
 		name  string
 		value *int
@@ -285,7 +275,7 @@ func (s *Server) FindReader(job *sheaf.Job) (sheaf.NodeID, error) {
 	if err != nil {
 		return "", err
 	}
-	return t.Evaluator.FindReader(job, level.First)
+	return t.Evaluator.FindReader(job)
 }
 
 // DryRun reports what would prevent the nodes from running the job now.

@@ -274,7 +274,7 @@ func (s *Server) runTerm(ctx context.Context, number uint64) error {
 		Retention: retention.Policy{MaxRuns: c.Retention.Runs, MaxAge: c.Retention.Age, MinAge: c.Retention.MinAge},
 		Lease:     c.Heartbeat.Lease, Grace: c.Heartbeat.Grace, OutputsGrace: c.Heartbeat.Outputs,
 		SupportedLevel: s.supportedLevel, LevelError: s.levelError, PeerClocks: s.peerClocks, Restored: s.restored.Swap(false),
-		ReuseNodes: s.reuseNodes, Admission: s.regions.admission,
+		ReuseNodes: s.reuseNodes, Admission: s.regions.admission, CheckPeerLevels: s.checkPeerLevels,
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup

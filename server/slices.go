@@ -47,7 +47,7 @@ func (s *Server) DescribeStanding(snap *state.Snapshot, x *state.Standing, detai
 		if slice.State.NeedsRepair() {
 			out.NeedRepair++
 		}
-		if slice.State == sheaf.SliceBlocked && x.Slices != nil { // the log records it after a minute
+		if slice.State == sheaf.SliceBlocked { // the log records it after a minute
 			out.Blocked = cmp.Or(out.Blocked, x.Slices.Edit(slice.Params).Blocked)
 		}
 		if detail == AllSlices || detail == OpenSlices && slice.State.IsOpen() {
@@ -66,12 +66,9 @@ func (s *Server) DescribeStanding(snap *state.Snapshot, x *state.Standing, detai
 	return out
 }
 
-// findSlices returns a standing job whose slices are stored.
-func (s *Server) findSlices(ctx context.Context, namespace, name string) (*state.Standing, chain.Env, error) {
-	t, err := s.currentTerm()
-	if err == nil {
-		err = t.RequireLevel(ctx, fsm.NewCommand(&fsm.SkipSlice{}))
-	}
+// findSlices returns a standing job, and what its slices are compared with.
+func (s *Server) findSlices(namespace, name string) (*state.Standing, chain.Env, error) {
+	_, err := s.currentTerm()
 	snap := s.Snapshot()
 	x := snap.Standing(namespace, name)
 	if err == nil && x == nil {
@@ -85,7 +82,7 @@ func (s *Server) PlanBackfill(ctx context.Context, namespace, name string, req s
 	if len(req.Slices) > sheaf.MaxSlices {
 		return sheaf.BackfillPlan{}, sheaf.TooLarge.Errorf("the request has %d slices", len(req.Slices)).WithLimitf("%d", sheaf.MaxSlices)
 	}
-	x, env, err := s.findSlices(ctx, namespace, name)
+	x, env, err := s.findSlices(namespace, name)
 	if err != nil {
 		return sheaf.BackfillPlan{}, err
 	}
@@ -107,7 +104,7 @@ func (s *Server) SkipSlice(ctx context.Context, namespace, name string, values s
 	if len(values) == 0 {
 		return sheaf.Invalid.New("no slice is named").WithField("params")
 	}
-	x, env, err := s.findSlices(ctx, namespace, name)
+	x, env, err := s.findSlices(namespace, name)
 	if err != nil {
 		return err
 	}

@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/standing"
 	"github.com/sheaf-run/agent/server/standing/periodic"
-	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -61,7 +59,6 @@ func (s *Server) putCommand(ctx context.Context, job *sheaf.Job) (*fsm.WriteStan
 	if err != nil {
 		return nil, fmt.Errorf("encode the job: %w", err)
 	}
-	b = state.JobJSONAt(s.Snapshot().Level(), b)
 	return &fsm.WriteStanding{
 		What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next, Submitter: s.submitter(ctx),
 	}, nil
@@ -87,8 +84,7 @@ func (s *Server) nextStart(ctx context.Context, job *sheaf.Job) (int64, error) {
 // PauseStanding stops the schedule of a standing job, or resumes it. Starts that were due in between are not caught up. If management
 // is set for a pause, it must be set to resume.
 func (s *Server) PauseStanding(ctx context.Context, namespace, name string, paused, management bool) (sheaf.Standing, error) {
-	c := &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PAUSE, Namespace: namespace, Name: name,
-		Management: management && s.Snapshot().Level() >= level.Teams}
+	c := &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PAUSE, Namespace: namespace, Name: name, Management: management}
 	if x := s.store.Snapshot().Standing(namespace, name); x != nil && !paused {
 		next, err := s.nextStart(ctx, x.Job())
 		if err != nil {
@@ -102,7 +98,7 @@ func (s *Server) PauseStanding(ctx context.Context, namespace, name string, paus
 // DeleteStanding deletes a standing job. Its runs stay. If management was set for its pause, it must be set here.
 func (s *Server) DeleteStanding(ctx context.Context, namespace, name string, management bool) error {
 	_, err := s.writeStanding(ctx, &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_DELETE, Namespace: namespace, Name: name,
-		Management: management && s.Snapshot().Level() >= level.Teams})
+		Management: management})
 	return err
 }
 

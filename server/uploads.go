@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -41,9 +40,6 @@ func (s *Server) PutUpload(ctx context.Context, namespace string, packs []Pack, 
 		return "", nil, err
 	}
 	snap := s.store.Snapshot()
-	if snap.Level() < level.Travel {
-		return "", nil, s.levelError("uploads", level.Travel)
-	}
 	var digests []byte
 	var missing []int
 	for i, p := range packs {
@@ -197,10 +193,7 @@ func (s *Server) PutPack(ctx context.Context, namespace string, p Pack, node she
 		return err
 	}
 	run := "pack-" + rand.Text()
-	begin := &fsm.WriteUpload_BeginPack{Run: run, Namespace: namespace, Sha256: p.Digest[:]}
-	if s.store.Snapshot().Level() >= level.Teams {
-		begin.Size = uint64(p.Size)
-	}
+	begin := &fsm.WriteUpload_BeginPack{Run: run, Namespace: namespace, Sha256: p.Digest[:], Size: uint64(p.Size)}
 	if _, err := s.write(ctx, &fsm.WriteUpload{Step: &fsm.WriteUpload_BeginPack_{BeginPack: begin}}); err != nil {
 		return err
 	}

@@ -1,12 +1,12 @@
 package sheaf
 
-// These parts of messages are protocol, because released programs send or match them and have no code for their meaning. They
-// must never change.
+// Code matches these parts of messages, because errors have no code for their meaning. The previous release and stored runs have them
+// too.
 const (
-	// HintTryAgain is the whole hint of an Unavailable error after which the commands of 0.1.0 and 0.2.0 repeat a submission.
+	// HintTryAgain is the whole hint of an Unavailable error after which a request may simply be repeated.
 	HintTryAgain = "try again"
 	// MsgUnknownRoute, followed by the method and the path, is the message of the NotFound error for a route that an agent does
-	// not have. API clients recognize agents of 0.1.0 by it.
+	// not have.
 	MsgUnknownRoute = "there is nothing at "
 	// MsgUnknownKey, followed by the key in quotes, is the message for a key that the JSON of a job cannot have. API clients
 	// recognize servers of an earlier version by it.
@@ -15,6 +15,6 @@ const (
 	// state keeps only the message, see [ErrorGroup.InputChanged].
 	MsgChangedSinceSplit   = "changed since the split"
 	MsgChangedSinceListing = "changed since it was listed"
-	// MsgStillOpen ends the failure of a worker that has not closed an output file. The Python package of 0.5.0 matches it.
+	// MsgStillOpen ends the failure of a worker that has not closed an output file. A feed reports it with a code.
 	MsgStillOpen = " at the worker's reply: close it first"
 )

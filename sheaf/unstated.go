@@ -41,7 +41,7 @@ func (j *Job) StatesNetwork() bool {
 	return slices.ContainsFunc(j.Tasks(), func(t *Task) bool { return t.NetworkStated })
 }
 
-// Stated returns a copy of the job in which defaults look like stated values. It is the job as versions up to 0.7.0 know it.
+// Stated returns a copy of the job in which defaults look like stated values.
 func (j *Job) Stated() *Job {
 	stated := *j
 	if j.Reduce != nil {

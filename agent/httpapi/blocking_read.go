@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/acl"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -90,7 +91,9 @@ func (a *API) snapshotForRead(ctx context.Context, p ReadParams,
 			case <-ctx.Done():
 				return nil, ReadHeaders{}, ctx.Err()
 			}
-			snap = a.Server.Snapshot()
+			if snap = a.Server.Snapshot(); snap.Level() < level.Floor {
+				return nil, ReadHeaders{}, sheaf.Unavailable.New("an older snapshot was restored").WithHint(sheaf.HintTryAgain)
+			}
 			index, changed = look(snap)
 		}
 	}

@@ -7,9 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/sheaf-run/agent/internal/checkout"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
@@ -63,9 +60,6 @@ func (a *API) checkoutPartition(w http.ResponseWriter, r *http.Request, in *stru
 		return nodeError(node.ID, err)
 	}
 	first, err := stream.Recv()
-	if status.Code(err) == codes.Unimplemented {
-		return sheaf.Unsupported.Errorf("node %s is too old to check out partitions", node.Name).WithHint("upgrade it")
-	}
 	if err != nil {
 		return nodeError(node.ID, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/internal/acl"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/sheaf"
@@ -147,6 +148,9 @@ func (a *API) operation(e endpoint) huma.Operation {
 		Extensions:  map[string]any{"x-sheaf-capability": string(e.capability)},
 		Middlewares: huma.Middlewares{auditEndpoint(e), a.authorize(e), a.rejectUnknownParams},
 	}
+	if e.needsFloor() {
+		op.Middlewares = append(op.Middlewares, a.requireFloor)
+	}
 	if takesForm(e.method, e.path) {
 		op.Description = "The body may also be multipart/form-data, with the fields jobspec, file, var, param and id."
 		op.Middlewares = append(op.Middlewares, a.convertForm)
@@ -158,6 +162,25 @@ func (a *API) operation(e endpoint) huma.Operation {
 		op.Security = []map[string][]string{{"token": {}}, {"bearer": {}}}
 	}
 	return op
+}
+
+// needsFloor reports whether an endpoint reads state that a log below the floor may not have. The others serve to find out why it is
+// there, and to repair that.
+func (e endpoint) needsFloor() bool {
+	isBelow := func(prefix string) bool { return strings.HasPrefix(e.path, prefix) }
+	return !proxy.IsAgentLocal(e.path) && !slices.ContainsFunc([]string{"/v1/operator/", "/v1/status/"}, isBelow)
+}
+
+// requireFloor rejects a request while this server's log is below the floor.
+func (a *API) requireFloor(hc huma.Context, next func(huma.Context)) {
+	if a.Server != nil {
+		if err := a.Server.CheckFloor(hc.Context()); err != nil {
+			_, w := humago.Unwrap(hc)
+			writeProblem(w, a.log, err)
+			return
+		}
+	}
+	next(hc)
 }
 
 // commonParams are the query parameters that every endpoint accepts, because clients may send their namespace and region

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 
-	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -24,7 +23,7 @@ func (a *API) unfinishedEqualRuns(job *sheaf.Job) (ids []sheaf.RunID) {
 			filled, err = a.fill(job, *r.Job.ScheduledAt)
 		}
 		var submitted sheaf.Job
-		if err == nil && json.Unmarshal(r.JobJSON, &submitted) == nil && bytes.Equal(planJSON(snap, *filled), planJSON(snap, submitted)) {
+		if err == nil && json.Unmarshal(r.JobJSON, &submitted) == nil && bytes.Equal(planJSON(*filled), planJSON(submitted)) {
 			ids = append(ids, r.ID)
 		}
 	}
@@ -33,12 +32,12 @@ func (a *API) unfinishedEqualRuns(job *sheaf.Job) (ids []sheaf.RunID) {
 
 // planJSON encodes a job as the log would store it, without what its plan lacks: the values of its rows, and the IDs of the runs that a
 // pipeline puts before it.
-func planJSON(snap *state.Snapshot, job sheaf.Job) []byte {
+func planJSON(job sheaf.Job) []byte {
 	job.After = nil
 	if job.Split != nil && job.Split.Rows != nil {
 		job.Split = new(*job.Split)
 		job.Split.Rows = &sheaf.Rows{Columns: job.Split.Rows.Columns}
 	}
 	encoded, _ := json.Marshal(job) // it was decoded from JSON
-	return state.JobJSONAt(snap.Level(), encoded)
+	return encoded
 }

@@ -151,9 +151,7 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", from, from+length-1, first.Size))
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	if sizeKnown := first.Size > 0 || len(first.Data) == 0; sizeKnown { // clients of older versions do not send the size
-		w.Header().Set("Content-Length", strconv.FormatUint(length, 10))
-	}
+	w.Header().Set("Content-Length", strconv.FormatUint(length, 10))
 	if rng.partial {
 		w.WriteHeader(http.StatusPartialContent)
 	}

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,9 +23,6 @@ func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanRe
 	if a.Regions == nil {
 		return nil, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
 			WithHint("remove the multiregion block, or send the job to a region of a federation")
-	}
-	if err := a.Server.CheckMultiregionLevel(); err != nil {
-		return nil, err
 	}
 	_, reads, err := a.Server.Snapshot().Pinned(*job)
 	if err != nil {
@@ -123,11 +119,7 @@ func (a *API) planInRegion(ctx context.Context, r *api.PlanRegion, share *sheaf.
 	}
 	var reply api.PlanReply
 	resp, err := a.proxy.CallRegion(ctx, r.Name, http.MethodPost, sharePlanPath, "", nil, body)
-	if err != nil || resp.Decode(&reply) == nil {
-		return reply, err
-	}
-	// Regions up to 0.2.0 plan only for a token.
-	if resp, err = a.proxy.CallRegion(ctx, r.Name, http.MethodPost, "/v1/jobs/plan", accessFrom(ctx).secret, nil, body); err == nil {
+	if err == nil {
 		err = resp.Decode(&reply)
 	}
 	return reply, err
@@ -198,7 +190,7 @@ func (a *API) shareRejection(home string, share *sheaf.Job) string {
 	if err := a.Server.RegionRejection(home); err != nil {
 		return err.Error()
 	}
-	if err := cmp.Or(a.Server.CheckShare(home, share.Namespace), a.Server.CheckMultiregionLevel()); err != nil {
+	if err := a.Server.CheckShare(home, share.Namespace); err != nil {
 		return err.Error()
 	}
 	if name := a.Server.Snapshot().MissingSecret(share); name != "" {

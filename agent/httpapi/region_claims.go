@@ -11,7 +11,6 @@ import (
 
 	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/federation"
 	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/sheaf"
@@ -81,8 +80,7 @@ func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemov
 	if err := a.Server.RemoveRegion(ctx, x.Name); err != nil {
 		return nil, err
 	}
-	isKnownField := in.Body.Force || a.Server.Snapshot().Level() >= level.Chains // servers of 0.6.0 reject it
-	out.Remember = a.forgetEverywhere(ctx, api.RegionRequest{Region: x.Name, Removed: isKnownField})
+	out.Remember = a.forgetEverywhere(ctx, api.RegionRequest{Region: x.Name, Removed: true})
 	if a.Server.HasRemovedAuthority() {
 		out.Hint = takeAuthorityHint
 	}

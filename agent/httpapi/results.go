@@ -114,7 +114,7 @@ func withLossHint(run *state.Run, err error) error {
 }
 
 // openMergedManifest opens the manifest of a run's merged result on the node that built it. paths, unless nil, names the wanted
-// lines; a node of an earlier version sends all.
+// lines.
 func (a *API) openMergedManifest(ctx context.Context, snap *state.Snapshot, run *state.Run,
 	paths *wire.ResultPaths) (grpc.ServerStreamingClient[wire.ResultPiece], sheaf.NodeID, error) {
 	if !run.Result.Sealed {

@@ -31,9 +31,6 @@ func (a *API) describeStanding(ctx context.Context, snap *state.Snapshot, x *sta
 		out.Delayed = a.Server.ScheduleProblem()
 	}
 	out.Watch = a.Server.TriggerStatus(x.Namespace, x.Name)
-	if x.Unreadable && out.Watch != nil && x.BlockedBy == "" { // below level 14, only the leader has the reason
-		out.Blocked = cmp.Or(out.Watch.Problem, out.Blocked)
-	}
 	return out
 }
 
@@ -63,8 +60,7 @@ func (a *API) listStanding(ctx context.Context, in *struct {
 		},
 		troubled: func(x *state.Standing) bool {
 			r := snap.Run(x.Run)
-			return x.FailedMs > 0 || r != nil && r.Status == sheaf.RunFailed && (x.Slices == nil || r.Job.Params() == nil) ||
-				x.Slices.NeedsRepair()
+			return x.FailedMs > 0 || r != nil && r.Status == sheaf.RunFailed && r.Job.Params() == nil || x.Slices.NeedsRepair()
 		},
 		describe: func(x *state.Standing) sheaf.Standing { return a.describeStanding(ctx, snap, x, server.CountSlices) },
 	}.page(ctx, in.TroubledParams, headers)

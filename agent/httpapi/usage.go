@@ -32,9 +32,6 @@ func (a *API) usage(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	if err := a.Server.CheckUsageLevel(); err != nil {
-		return nil, err
-	}
 	sums, err := in.sum(slices.Collect(snap.DailyUsage()), a.Server.AccessMs()/state.DayMs, func(namespace string) bool {
 		return aclFrom(ctx).Allows(ReadJobs, namespace)
 	})

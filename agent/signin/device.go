@@ -51,7 +51,7 @@ func (p *Provider) StartDevice(ctx context.Context) (api.DeviceCode, error) {
 	scope := strings.Join(append([]string{oidc.ScopeOpenID}, p.Scopes...), " ")
 	form, prefix := url.Values{"scope": {scope}}, ""
 	err = p.post(ctx, endpoint, form, &reply)
-	if hasCode(err, "invalid_request") { // it may require PKCE. Other codes stay plain, so that servers of 0.3.0 can poll them
+	if hasCode(err, "invalid_request") { // it may require PKCE
 		verifier := oauth2.GenerateVerifier()
 		form.Set("code_challenge", oauth2.S256ChallengeFromVerifier(verifier))
 		form.Set("code_challenge_method", "S256")

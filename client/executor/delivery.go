@@ -14,7 +14,6 @@ import (
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/internal/network/delivery"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -33,13 +32,13 @@ type deliverer struct {
 
 // sendsDirectly reports whether the partitions of a run send their outputs to its bucket.
 func (d *runData) sendsDirectly() bool {
-	return !d.reduce && d.spec.GetLevel() >= level.Buckets && !d.spec.GetShare() && delivery.Bucket(d.job) != nil
+	return !d.reduce && !d.spec.GetShare() && delivery.Bucket(d.job) != nil
 }
 
 // isDelivered reports whether a command fetches the outputs of a run, and can report them.
 func (d *runData) isDelivered() bool {
 	_, ok := delivery.ForJob(d.job)
-	return ok && d.spec.GetLevel() >= level.Buckets
+	return ok
 }
 
 // send sends the files of a collection to the bucket of its run, if that has one, and then calls done on the loop.

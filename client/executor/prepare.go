@@ -16,7 +16,6 @@ import (
 	"github.com/sheaf-run/agent/client/setup"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -61,7 +60,6 @@ type runAssets struct {
 	programs    [sha256.Size]byte
 	tracedPaths *driverpb.Tracing
 	tracedHost  string
-	verdicts    bool // see tracing
 	response    *driverpb.PrepareResponse
 }
 
@@ -153,7 +151,7 @@ func (p *preparer) gather(ctx context.Context, r *execution.Run, d *runData) (a 
 		a.programs = workerVersion(r.ID, job, sources)
 	}
 	if !d.reduce {
-		a.tracedPaths, a.verdicts = tracedPaths(job, sources, p.cfg.Dir), needsVerdicts(job)
+		a.tracedPaths = tracedPaths(job, sources, p.cfg.Dir)
 		if copies := p.cfg.Spaces.Copies; a.tracedPaths != nil && copies != "" {
 			a.tracedPaths.Own = append(a.tracedPaths.Own, []byte(copies))
 		}
@@ -168,7 +166,7 @@ func (p *preparer) gather(ctx context.Context, r *execution.Run, d *runData) (a 
 		MemoryBytes:         int64(max(job.Task.Resources.Memory, d.limits.Memory)),
 		Network:             job.Task.Network,
 		RegistryCredentials: a.secrets.set.Registry(&job.Task),
-		ReportsWarning:      d.spec.GetLevel() >= level.Recovery && !d.spec.GetShare(), // a share's warning stays in its region
+		ReportsWarning:      !d.spec.GetShare(), // a share's warning stays in its region
 	})
 	return a, err
 }
@@ -185,7 +183,7 @@ func (d *runData) install(a runAssets) {
 		d.environment.Release()
 		d.environment = a.environment
 	}
-	d.programs, d.tracing.paths, d.tracing.host, d.tracing.verdicts = a.programs, a.tracedPaths, a.tracedHost, a.verdicts
+	d.programs, d.tracing.paths, d.tracing.host = a.programs, a.tracedPaths, a.tracedHost
 }
 
 // checkSharedDirs returns an error if the tasks of a run would not find the submitter's directories.

@@ -14,10 +14,9 @@ import (
 
 // tracing decides whether the tasks of a run are traced.
 type tracing struct {
-	paths    *driverpb.Tracing // nil if they are not; from the last preparation
-	host     string            // this machine's name if the client is transient, or else ""
-	verdicts bool              // the command that reads the traces is of 0.4.0
-	aborted  []byte            // the trace of all tasks since the tracer has killed one; nil before
+	paths   *driverpb.Tracing // nil if they are not; from the last preparation
+	host    string            // this machine's name if the client is transient, or else ""
+	aborted []byte            // the trace of all tasks since the tracer has killed one; nil before
 }
 
 // tracedPaths returns what counts in the traces of a job's tasks, or nil if they are not traced. It runs off the loop.
@@ -46,12 +45,6 @@ func listedPaths(job *sheaf.Job, clientDir string) []string {
 		paths = append(paths, in.Mount)
 	}
 	return paths
-}
-
-// needsVerdicts reports whether a command of 0.4.0 has requested the traces of a job.
-func needsVerdicts(job *sheaf.Job) bool {
-	r := deps.FindRequest(job.Meta)
-	return r != nil && !r.Facts && !job.Reuse
 }
 
 // request returns what the driver needs to trace x, or nil.
@@ -85,17 +78,14 @@ func (t *tracing) noteExit(x *execution.Execution, ev *driverpb.Exited) {
 	}
 }
 
-// forReader names this machine in a trace that another node will keep for reuse, and gives an older command its own format.
+// forReader names this machine in a trace that another node will keep for reuse.
 func (t *tracing) forReader(encoded []byte) []byte {
-	if !t.verdicts && (t.host == "" || !t.paths.Reuse) {
+	if t.host == "" || !t.paths.Reuse {
 		return encoded
 	}
 	trace, err := deps.Decode(encoded)
-	switch {
-	case err != nil:
+	if err != nil {
 		return encoded
-	case t.verdicts:
-		return trace.EncodeVerdicts()
 	}
 	trace.Host = t.host
 	return trace.Encode()

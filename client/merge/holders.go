@@ -8,8 +8,6 @@ import (
 	"iter"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
@@ -22,9 +20,6 @@ func (m *Merge) publishOnHolder(ctx context.Context, node sheaf.NodeID, probe st
 	err := m.callHolder(ctx, node, probe, files, written)
 	if err == nil || ctx.Err() != nil {
 		return
-	}
-	if status.Code(err) == codes.Unimplemented {
-		err = errors.New("its version is older than 0.7.0")
 	}
 	m.Logger.Info("a node cannot publish its files; relaying them", "run", m.Run, "node", node, "error", err)
 	m.reportRelayed(ctx, node, err)

@@ -59,7 +59,7 @@ func previewManifest(ctx context.Context, req *wire.PreviewRequest, job *sheaf.J
 	})
 	first := int(req.GetFirstPartition())
 	manifest.StartAt(first)
-	if manifest.Prints, err = split.Fingerprinter(ctx, job, sources, false); err != nil {
+	if manifest.Prints, err = split.Fingerprinter(ctx, job, sources); err != nil {
 		return stats, err
 	}
 	stats, err = split.List(ctx, job, split.InlineRows(job, req.GetRows()), sources, func(v *shard.View) error {

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -77,6 +78,7 @@ type Session struct {
 	cfg         Config
 	callTimeout time.Duration // a test sets it
 	silent      silentServer  // used only by Run
+	outdated    int           // sessions that have ended with an outdatedError; used only by Run
 
 	mu      sync.Mutex
 	leader  wire.ServersClient // nil without a stream
@@ -169,6 +171,11 @@ func (s *Session) Run(ctx context.Context) error {
 			joined = joined || welcomed
 			if replaced, ok := errors.AsType[*replacedError](err); ok {
 				hint, s.silent = replaced.witness, silentServer{address, time.Now().Add(s.callTimeout)}
+			}
+			if outdated, ok := errors.AsType[*outdatedError](err); ok {
+				s.cfg.Logger.Error("cannot work for these servers; retrying", "server", address, "error", err)
+				s.awaitUpgrade(ctx, outdated.term)
+				continue
 			}
 			if errors.Is(err, errRenewed) {
 				s.cfg.Logger.Info("registering again", "reason", err)
@@ -314,6 +321,11 @@ func (s *Session) runStream(ctx context.Context, address string) (welcomed bool,
 		}
 		if m.GetLease() != nil {
 			wait.Notify(leases)
+		}
+		if spec := m.GetRun(); spec != nil {
+			if err := level.CheckFloor("the cluster", spec.GetLevel()); err != nil {
+				return true, "", &outdatedError{term: first.GetWelcome().GetTerm(), cause: err}
+			}
 		}
 		if err := s.cfg.Handler.Receive(ctx, m); err != nil {
 			return true, "", err

@@ -2,8 +2,6 @@ package split
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"net/url"
 	"slices"
 
@@ -13,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Fingerprinter returns the fingerprinter of a job on this node. oldLeader means that the leader may compare only the manifests.
-func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config, oldLeader bool) (*shard.Fingerprinter, error) {
+// Fingerprinter returns the fingerprinter of a job on this node.
+func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config) (*shard.Fingerprinter, error) {
 	f := shard.NewFingerprinter(withOriginalSources(job, sources))
 	if job.Task.Driver != "exec" {
 		return f, nil
@@ -23,9 +21,6 @@ func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config, o
 	f.Programs = c.Digest
 	f.ProgramsReadIndex = c.ReadsIndex
 	f.ProgramsModifiedMs = max(c.ProgramChangedMs, c.ArgumentsChangedMs)
-	if oldLeader && c.ArgumentsChangedMs > 0 {
-		f.Programs = sha256.Sum256(binary.BigEndian.AppendUint64(c.Digest[:], uint64(c.ArgumentsChangedMs)))
-	}
 	return f, err
 }
 

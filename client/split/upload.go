@@ -13,7 +13,6 @@ import (
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -39,7 +38,6 @@ type Upload struct {
 	Rows    Rows // nil if the job needs or has none
 	Sources source.Config
 	Dir     string // for the spool
-	Level   uint32 // of the cluster
 	// First is the number of the first partition: the manifest may continue another one.
 	First int
 	// Image is the digest to which this node resolved the job's image or module; empty if it has not.
@@ -80,7 +78,7 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 	w := shard.NewWriter(sp.add)
 	w.StartAt(u.First)
 	if u.Job.Reuse {
-		if w.Prints, err = Fingerprinter(ctx, u.Job, u.Sources, u.Level < level.Traces); err != nil {
+		if w.Prints, err = Fingerprinter(ctx, u.Job, u.Sources); err != nil {
 			return err
 		}
 	}
@@ -88,7 +86,7 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 	locator := newLocator(u.Job, u.Sources)
 	defer locator.close()
 	stats, err := List(ctx, job, u.Rows, u.Sources, func(v *shard.View) error {
-		if v.Index == 0 && u.Level >= level.Shares {
+		if v.Index == 0 {
 			seal.Broadcasts = broadcastIdentities(job, v)
 		}
 		v.Index += u.First

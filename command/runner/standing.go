@@ -168,7 +168,7 @@ func (r *Runner) hintStartValues(job *sheaf.Job) {
 	}
 }
 
-// warnStoredLimit warns if the namespace of a standing job has reached its limit of stored bytes. Older servers have no quotas, and a
+// warnStoredLimit warns if the namespace of a standing job has reached its limit of stored bytes. A
 // token need not be allowed to read them, so errors are ignored.
 func warnStoredLimit(ctx context.Context, ui *output.UI, client *api.Client, namespace string) {
 	q, err := client.Quota(ctx, namespace)

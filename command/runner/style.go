@@ -2,7 +2,7 @@ package runner
 
 import "github.com/sheaf-run/agent/command/term/exit"
 
-// Style is how a command runs a jobspec. Both columns are released behaviour.
+// Style is how a command runs a jobspec.
 type Style struct {
 	// ShellDefaults gives jobs reuse, one attempt and one core, and makes tasks on this machine behave like commands of the caller's shell.
 	ShellDefaults bool

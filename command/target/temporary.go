@@ -4,14 +4,11 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -68,8 +65,8 @@ func (t *Temporary) Connect(ctx context.Context, work Work, use func(Connection)
 	ready := make(chan struct{})
 	serve := func(a *localagent.Agent) error {
 		c.agent = a
-		err := awaitLevel(nodes, a.Client)
-		if err == nil && work.State != nil { // before new nodes join, which would continue the earlier runs
+		var err error
+		if work.State != nil { // before new nodes join, which would continue the earlier runs
 			err = forgetEarlierCommand(nodes, a.Client)
 		}
 		if err == nil {
@@ -90,19 +87,6 @@ func (t *Temporary) Connect(ctx context.Context, work Work, use func(Connection)
 		return &exit.Error{Code: exit.Code(ctx.Err())}
 	case <-supplied.Done():
 		return context.Cause(supplied)
-	}
-}
-
-// awaitLevel waits until a new server has raised its log to its own level.
-func awaitLevel(ctx context.Context, client *api.Client) error {
-	for polls := 0; ; polls++ {
-		levels, err := client.Levels(ctx)
-		if err != nil || levels.Level >= level.Newest {
-			return err
-		}
-		if err := wait.Sleep(ctx, wait.Backoff(time.Millisecond, time.Second, polls)); err != nil {
-			return err
-		}
 	}
 }
 

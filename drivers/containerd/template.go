@@ -33,7 +33,7 @@ type template struct {
 	home        home
 }
 
-// allowIOUring extends containerd's default seccomp profile: jobs written for 0.2.0 may depend on io_uring.
+// allowIOUring extends containerd's default seccomp profile: databases and runtimes that use io_uring would fail or be slow.
 var allowIOUring = specs.LinuxSyscall{
 	Names:  []string{"io_uring_enter", "io_uring_register", "io_uring_setup"},
 	Action: specs.ActAllow,

@@ -29,11 +29,6 @@ type Policy struct {
 	namespaces []rule
 }
 
-// DeniesExec reports whether a block has exec = "deny".
-func (p *Policy) DeniesExec() bool {
-	return slices.ContainsFunc(p.namespaces, func(r rule) bool { return r.denyExec })
-}
-
 // levels maps the values of `policy = "…"` to capabilities, by block. Each level includes those below it.
 var levels = map[string]map[string][]Capability{
 	"namespace": {

@@ -68,7 +68,6 @@ var mayImport = map[string][]string{
 	"drivers/containerd": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore", "drivers/mount",
 		"drivers/reaper", "drivers/supervisor", "data/rmtree", "data/source/httpio"},
 	"drivers/containerexec":   {"sheaf", "drivers", "data/rmtree", "internal/localexec", "internal/engine"},
-	"drivers/apptainer":       {"drivers/containerexec"},
 	"drivers/pod":             {"sheaf", "drivers", "data/rmtree", "internal/pod"},
 	"drivers/builtin":         {"sheaf", "drivers", "internal/localexec", "internal/pod"},
 	"drivers/schema":          {"sheaf"},

@@ -7,8 +7,6 @@ import (
 	"go/token"
 	"go/types"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -17,59 +15,34 @@ import (
 	gopackages "golang.org/x/tools/go/packages"
 )
 
-var recordAPI = flag.String("record-api", "", "first store the public API of a release, given as `VERSION=DIRECTORY` of its source")
+var recordAPI = flag.String("record-api", "", "first store the public API of a release, given the `DIRECTORY` of its source")
 
-// publicPackages are those that other programs may import.
-var publicPackages = []string{"./api/...", "./sheaf/...", "./jobspec/...", "./drivers/..."}
+// publicPackages are those that the manual offers to other programs.
+var publicPackages = []string{"./api", "./sheaf", "./drivers", "./drivers/plugin", "./drivers/driverpb", "./drivers/drivertest",
+	"./drivers/mount", "./drivers/oomscore"}
 
-// TestPublicAPIStaysCompatible fails if a program that was written against a release would no longer compile. testdata/public_api has the
-// export data of each release. Its file released.txt lists the incompatible changes that releases have made: do not add to it.
+// releasedAPI has the export data of the last release.
+const releasedAPI = "testdata/public_api.gz"
+
+// TestPublicAPIStaysCompatible fails if a program that was written against the last release would no longer compile.
 func TestPublicAPIStaysCompatible(t *testing.T) {
-	if version, dir, ok := strings.Cut(*recordAPI, "="); ok {
-		writeAPI(t, "testdata/public_api/"+version+".gz", dir)
+	if *recordAPI != "" {
+		writeAPI(t, releasedAPI, *recordAPI)
 	}
-	released, err := os.ReadFile("testdata/public_api/released.txt")
-	files, _ := filepath.Glob("testdata/public_api/*.gz") // the pattern is valid
-	if err != nil || len(files) == 0 {
-		t.Fatalf("got %v and %d releases, want the API of each", err, len(files))
+	current := &apidiff.Module{Path: strings.TrimSuffix(module, "/"), Packages: loadAPI(t, "../..")}
+	old := &apidiff.Module{Path: current.Path, Packages: readAPI(t, releasedAPI)}
+	if len(old.Packages) != len(publicPackages) {
+		t.Fatalf("got %d packages of the release, want %d", len(old.Packages), len(publicPackages))
 	}
-	_, packages := loadAPI(t, "../..")
-	current := &apidiff.Module{Path: strings.TrimSuffix(module, "/"), Packages: packages}
-	for _, file := range files {
-		old := &apidiff.Module{Path: current.Path, Packages: readAPI(t, file)}
-		for _, change := range followAlias(apidiff.ModuleChanges(old, current).Changes, old, current) {
-			line := "since " + strings.TrimSuffix(filepath.Base(file), ".gz") + ": " + change.Message
-			if !change.Compatible && !isInternalRename(change.Message) && !slices.Contains(strings.Split(string(released), "\n"), line) {
-				t.Error(line)
-			}
+	for _, change := range apidiff.ModuleChanges(old, current).Changes {
+		if !change.Compatible {
+			t.Error(change.Message)
 		}
 	}
 }
 
-// followAlias compares apptainer.Driver with the type for which it is an alias now. apidiff takes any type of another package for a change.
-func followAlias(changes []apidiff.Change, old, current *apidiff.Module) []apidiff.Change {
-	find := func(m *apidiff.Module, name string) *types.Package {
-		return m.Packages[slices.IndexFunc(m.Packages, func(p *types.Package) bool { return p.Name() == name })]
-	}
-	others := slices.DeleteFunc(slices.Clone(changes), func(c apidiff.Change) bool {
-		return c.Message == "./drivers/apptainer.Driver: changed from Driver to "+module+"drivers/containerexec.Driver" ||
-			c.Message == "./drivers/apptainer.New: changed from func() *Driver to func() *Driver"
-	})
-	if len(others) == len(changes) { // a release before that driver, or after the move
-		return changes
-	}
-	return append(others, apidiff.Changes(find(old, "apptainer"), find(current, "containerexec")).Changes...)
-}
-
-// isInternalRename reports whether a type has only followed the rename of its internal package, which no other module can name.
-func isInternalRename(message string) bool {
-	_, change, _ := strings.Cut(message, ": changed from ")
-	before, after, found := strings.Cut(change, " to ")
-	return found && before != after && strings.ReplaceAll(before, "/internal/launcher.", "/internal/localexec.") == after
-}
-
 // loadAPI returns the public packages of the source in a directory.
-func loadAPI(t *testing.T, dir string) (*token.FileSet, []*types.Package) {
+func loadAPI(t *testing.T, dir string) []*types.Package {
 	t.Helper()
 	conf := &gopackages.Config{Mode: gopackages.NeedName | gopackages.NeedTypes, Dir: dir, Fset: token.NewFileSet(),
 		BuildFlags: []string{"-tags=hashicorpmetrics"}}
@@ -79,18 +52,16 @@ func loadAPI(t *testing.T, dir string) (*token.FileSet, []*types.Package) {
 	}
 	var public []*types.Package
 	for _, p := range loaded {
-		if p.Name != "main" && !strings.Contains(p.PkgPath, "/internal/") {
-			public = append(public, p.Types)
-		}
+		public = append(public, p.Types)
 	}
-	return conf.Fset, public
+	return public
 }
 
 func writeAPI(t *testing.T, file, dir string) {
 	t.Helper()
 	var data bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&data, gzip.BestCompression) // the level is valid
-	_, packages := loadAPI(t, dir)
+	packages := loadAPI(t, dir)
 	err := gcexportdata.WriteBundle(w, token.NewFileSet(), packages) // without positions, which have the machine's paths
 	if err == nil {
 		err = w.Close()

@@ -17,7 +17,6 @@ type Schedule struct {
 	followsElapsedTime bool // the hour has a * or steps, so daylight saving changes add or drop starts
 	dayOrWeekday       bool // days and weekdays are both restricted: a date needs only one of them
 	lastDay            bool // the day has L: the last day of each month
-	extended           bool // see [Extended]
 	zone               *time.Location
 }
 
@@ -95,12 +94,6 @@ func argumentError(argument, msg, hint string) error {
 	return sheaf.Invalid.New(msg).WithField("periodic." + argument).WithHint(hint)
 }
 
-// Extended reports whether a valid expression has L, or a step that spans all minutes or hours. Version 0.2.0 rejects these.
-func Extended(cron string) bool {
-	s, err := Parse(cron, "")
-	return err == nil && s.extended
-}
-
 // isWildcard reports whether a field of days does not restrict them. As in cronie, */2 does not make the other field an
 // alternative.
 func isWildcard(text string) bool { return text[0] == '*' || text[0] == '?' }
@@ -109,7 +102,7 @@ func isWildcard(text string) bool { return text[0] == '*' || text[0] == '?' }
 func (f field) parse(text string, s *Schedule) (set uint64, err error) {
 	for item := range strings.SplitSeq(text, ",") {
 		if item == "l" && f.name == "day" {
-			s.lastDay, s.extended = true, true
+			s.lastDay = true
 			continue
 		}
 		span, step, stepped := strings.Cut(item, "/")
@@ -119,7 +112,6 @@ func (f field) parse(text string, s *Schedule) (set uint64, err error) {
 			if err != nil || stride < 1 || stride > f.maxStep {
 				return 0, fmt.Errorf("step %q is not a number from 1 to %d", step, f.maxStep)
 			}
-			s.extended = s.extended || stride > f.max
 		}
 		first, last := f.min, f.max
 		if f.max == 7 {

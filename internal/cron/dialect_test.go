@@ -28,17 +28,14 @@ func TestOtherDialects(t *testing.T) {
 			candidate = s.Next(candidate)
 			starts = append(starts, candidate.Format("2006-01-02 15:04"))
 		}
-		if got := strings.Join(starts, ", "); got != want || !Extended(cron) {
-			t.Errorf("%s: got %s, extended %v, want %s, extended", cron, got, Extended(cron), want)
+		if got := strings.Join(starts, ", "); got != want {
+			t.Errorf("%s: got %s, want %s", cron, got, want)
 		}
 	}
 	for _, cron := range []string{"*/61 * * * *", "0 */25 * * *", "L * * * *", "0 0 * * L", "0 0 L-1 * *", "0 0 L/2 * *"} {
 		if _, err := Parse(cron, ""); err == nil {
 			t.Errorf("%s: got a schedule, want an error", cron)
 		}
-	}
-	if Extended("*/59 */23 */31 jul */7") {
-		t.Error("got an extended expression, want one that version 0.2 accepts")
 	}
 }
 

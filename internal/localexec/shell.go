@@ -16,10 +16,6 @@ const InvocationMeta = "sheaf.invocation"
 // cannot execute the program then fails to prepare the run, which costs no partition an attempt.
 const SameProgramMeta = "sheaf.same-program"
 
-// FeedPrefix begins the InvocationMeta of the runs of a feed, which are meant to share their workers. Without it, clients of 0.3.0
-// warn about that.
-const FeedPrefix = "feed-"
-
 // StopMargin is how long before the end of a Slurm job a client of `agent run` stops its tasks, at most. They have 30 s to save their
 // checkpoints.
 const StopMargin = 45 * time.Second

@@ -41,7 +41,6 @@ type Supplier struct {
 	reasons   waitReasons
 	dialer    atomic.Pointer[tunnel.Dialer]
 	hasOpened bool // a gateway has worked
-	mustPoll  bool // the servers are of 0.8.0
 }
 
 // Command has the settings of a cluster that lasts for one command. Each tag is resolved once, and a shape whose pods cannot work ends the
@@ -102,13 +101,13 @@ func (s *Supplier) readPool(ctx context.Context) (sheaf.PoolStatus, error) {
 
 // awaitDemand is readPool, but the server holds its reply for a while if the pool has no demand.
 func (s *Supplier) awaitDemand(ctx context.Context, limit time.Duration) (sheaf.PoolStatus, error) {
-	if limit < pollInterval || s.mustPoll {
+	if limit < pollInterval {
 		return s.readPool(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit+callTimeout)
 	defer cancel()
 	pool, err := s.Client.AwaitDemand(ctx, s.Pool, limit)
-	if s.mustPoll = sheaf.ClassOf(err) == sheaf.Invalid; s.mustPoll || err == nil && !pool.HasPods() {
+	if err == nil && !pool.HasPods() {
 		return s.readPool(ctx)
 	}
 	return pool, err

@@ -52,7 +52,6 @@ class Store:
             db.execute("PRAGMA synchronous = NORMAL")
             for table in _TABLES:
                 db.execute("CREATE TABLE IF NOT EXISTS " + table)
-        os.utime(path)  # 0.5.0 removes stores by their age
         # By the name of each call of an earlier run: its row, and the digest of its item.
         self.rows: dict[bytes, tuple[int, bytes]] = {name: (row, digest) for name, row, digest in db.execute(
             "SELECT name, rowid, digest FROM results")}

@@ -25,7 +25,6 @@ class EarlierStore:
 
     def __init__(self, path: str) -> None:
         self._db = db = sqlite3.connect(path, timeout=LOCK_SECONDS)
-        os.utime(path)  # 0.5.0 removes stores by their age
         self.edited = {key for key, in db.execute("SELECT key FROM edited")}  # other code would edit their files a second time
         self._repeats: Counter[bytes] = Counter()
         self._changed: dict[bytes | None, list[tuple[int, bytes, str]]] = {}  # by key: rows of `reads`, with their present versions

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -43,7 +42,6 @@ type Follower struct {
 	Apply    func(context.Context, *fsm.FollowAccess) error
 	Connect  func(region string) (*grpc.ClientConn, error)
 	Changed  func() <-chan struct{} // closed when Connect may return another result
-	Level    func() <-chan struct{} // closed when the level of the log may have changed
 	Logger   *slog.Logger
 
 	mu      sync.Mutex
@@ -147,13 +145,9 @@ func (f *Follower) reapClosed(ctx context.Context) error {
 func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	raised := f.Level() // before the snapshot, so that no change is missed
 	snap := f.Snapshot()
 	following := snap.Authority() != ""
-	if following {
-		raised = nil
-	}
-	go watch(ctx, snap, raised, cancel)
+	go watch(ctx, snap, cancel)
 	stream, err := wire.NewRegionsClient(conn).FollowAccess(ctx)
 	if err != nil {
 		return err
@@ -198,18 +192,16 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 	}
 }
 
-// watch cancels a session when its snapshot is outdated. raised is closed when the level of the log may have changed; it is nil if the
-// region follows already, so that its own rules do not matter either.
-func watch(ctx context.Context, snap *state.Snapshot, raised <-chan struct{}, cancel context.CancelCauseFunc) {
+// watch cancels a session when its snapshot is outdated. Once the region follows, its own rules do not matter.
+func watch(ctx context.Context, snap *state.Snapshot, cancel context.CancelCauseFunc) {
 	var policies, namespaces <-chan struct{}
-	if raised != nil {
+	if snap.Authority() == "" {
 		policies, namespaces = snap.WatchPolicies(), snap.WatchNamespaces()
 	}
 	select {
 	case <-ctx.Done():
 	case <-policies:
 	case <-namespaces:
-	case <-raised:
 	case <-snap.Abandoned():
 	}
 	cancel(errRestart)
@@ -249,18 +241,13 @@ func (f *Follower) reject(stream grpc.BidiStreamingClient[wire.AccessFollower, w
 func (f *Follower) startFollowing(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate],
 	snap *state.Snapshot,
 	u *wire.AccessUpdate, diffs []Difference) error {
-	switch {
-	case len(diffs) > 0:
+	if len(diffs) > 0 {
 		return f.reject(stream,
 			Problem{Differences: diffs[:min(len(diffs), maxDifferences)],
 				Err: sheaf.Conflict.Errorf("region %q has other policies or namespaces with the same names", f.Region).
 					WithField("federation").
 					WithHint(
 						"make them equal in both regions, or rename them in one; until then this region keeps its own rules")})
-	case snap.Level() < level.Regions:
-		return f.reject(stream,
-			Problem{Err: sheaf.Conflict.Errorf("shared access rules need level %d of the log, and it is at level %d", level.Regions,
-				snap.Level()).WithHint("upgrade all servers of this region: `agent operator level` shows which ones it waits for")})
 	}
 	err := f.Apply(ctx, &fsm.FollowAccess{Cluster: u.Cluster, IfIndex: snap.Index(), Continues: u.Predecessor == snap.Cluster().ID})
 	if err != nil && sheaf.ClassOf(err) != sheaf.Conflict { // a conflict: somebody has written rules meanwhile

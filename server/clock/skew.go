@@ -34,8 +34,8 @@ type SkewDetector struct {
 }
 
 // aheadOfMedian returns how far a clock is ahead of the median of all servers' clocks, negative if it is behind. offsets says how far
-// the clocks of the servers that responded are ahead of it. Without responses from a majority the clock is trusted: older versions do
-// not report their time, and a leader without a majority cannot start anything anyway.
+// the clocks of the servers that responded are ahead of it. Without responses from a majority the clock is trusted: a leader without
+// a majority cannot start anything anyway.
 func aheadOfMedian(offsets []time.Duration, servers int) time.Duration {
 	all := append([]time.Duration{0}, offsets...)
 	if 2*len(all) <= servers {

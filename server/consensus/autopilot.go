@@ -171,7 +171,7 @@ func (s *autopilotDelegate) FetchServerStats(ctx context.Context,
 					s.node.config.Logger.Debug("cannot get the state of a server", "server", id, "error", err)
 					return
 				}
-				if got.Server != "" && got.Server != string(id) { // another server has taken its address
+				if got.Server != string(id) { // another server has taken its address
 					return
 				}
 			}

@@ -50,3 +50,11 @@ func foreignDirError(dir, reason string) *sheaf.Error {
 	return sheaf.Invalid.Errorf("data directory %s cannot be used: %s", dir, reason).WithCause(ErrForeign).WithField("data_dir").
 		WithHint("use another data directory; nothing in this one was changed")
 }
+
+// StepDownError from Config.Lead hands the leadership to another server.
+type StepDownError struct {
+	Successor Peer
+	Cause     error
+}
+
+func (e *StepDownError) Error() string { return e.Cause.Error() }

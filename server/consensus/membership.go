@@ -27,7 +27,7 @@ type Stats struct {
 	LastContact time.Duration // time since the last contact with the leader; 0 on the leader, negative if never
 	LastTerm    uint64        // of the last entry
 	LastIndex   uint64
-	Server      string // ID of the responding server; 0.2.0 and earlier do not send it
+	Server      string // ID of the responding server
 }
 
 const (

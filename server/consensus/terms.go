@@ -121,6 +121,14 @@ func (n *Node) startTerm(ctx context.Context, r *raft.Raft) (stop func()) {
 			if ctx.Err() != nil || r.State() != raft.Leader {
 				return
 			}
+			if stepDown, ok := errors.AsType[*StepDownError](err); ok {
+				n.config.Logger.Error("this server cannot lead; transferring leadership", "error", err)
+				to := stepDown.Successor
+				err = r.LeadershipTransferToServer(raft.ServerID(to.ID), raft.ServerAddress(to.Address)).Error()
+				if r.State() != raft.Leader {
+					return
+				}
+			}
 			n.config.Logger.Warn("leader loop failed; restarting it", "error", err, "after", leadBackoff)
 			if wait.Sleep(ctx, leadBackoff) != nil {
 				return

@@ -1,16 +1,8 @@
 package fsm
 
 import (
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-func (c *ChangeRun) level() (uint32, string) {
-	if c.Management {
-		return level.Teams, "holds by management tokens"
-	}
-	return level.First, ""
-}
 
 // changeRun changes how a run is scheduled. Its current executions continue.
 func (s *step) changeRun(c *ChangeRun) error {

@@ -5,20 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // expiredJoinTokenTTL is how long an expired token without nodes is kept, so that its users learn that it has expired.
 const expiredJoinTokenTTL = 24 * time.Hour
-
-func (c *WriteJoinToken) level() (uint32, string) {
-	if c.Shape != "" {
-		return level.Pods, "join tokens of pods"
-	}
-	return level.Pools, "join tokens"
-}
 
 // writeJoinToken creates or revokes a join token. The leader disconnects the clients of a revoked token, and their nodes are then lost.
 func (s *step) writeJoinToken(c *WriteJoinToken) error {

@@ -22,65 +22,62 @@ type kind struct {
 	number  protoreflect.FieldNumber // in Command.body; part of the log's format
 	name    string
 	apply   func(*step, *Command) error
-	level   func(body proto.Message) (uint32, string)
 	effects func(body proto.Message, e *Effects)
 }
 
-// kinds has a row for every kind of command: its number, which is never reused, how it is applied, the level that it requires (see
-// [Command.RequiredLevel]), and the work that it causes on the leader (see [Effects]).
+// kinds has a row for every kind of command: its number, which is never reused, how it is applied, and the work that it causes on the
+// leader (see [Effects]).
 var kinds = [...]kind{
-	newKind(2, (*step).bootstrap, anyLevel, noEffects),
-	newKind(3, (*step).registerNode, (*RegisterNode).level, changesNodes),
-	newKind(4, (*step).setNodeEligibility, anyLevel, changesNodes),
-	newKind(5, (*step).nodeLost, (*NodeLost).level, changesNodesAndAnyRun),
-	newKind(6, (*step).registerJob, (*RegisterJob).level, changesRun),
-	newKind(7, (*step).putChunk, anyLevel, (*PutChunk).effects),
-	newKind(8, (*step).sealManifest, (*SealManifest).level, (*SealManifest).effects),
-	newKind(9, (*step).applyPlan, anyLevel, (*ApplyPlan).effects),
-	newKind(10, (*step).commitPartitions, (*CommitPartitions).level, (*CommitPartitions).effects),
-	newKind(11, (*step).release, anyLevel, (*Release).effects),
-	newKind(12, (*step).cancelRun, anyLevel, changesRun),
-	newKind(13, (*step).retryRun, (*RetryRun).level, (*RetryRun).effects),
-	newKind(14, (*step).invalidateOutput, anyLevel, (*InvalidateOutput).effects),
-	newKind(15, (*step).sealResult, anyLevel, (*SealResult).effects),
-	newKind(16, (*step).setImageDigest, anyLevel, changesRun),
-	newKind(17, (*step).nodePrepareFailed, anyLevel, (*NodePrepareFailed).effects),
-	newKind(18, (*step).advanceTime, anyLevel, changesNodesAndAnyRun),
-	newKind(19, (*step).deleteRun, (*DeleteRun).level, (*DeleteRun).effects),
-	newKind(20, (*step).reapRuns, anyLevel, noEffects),
-	newKind(21, (*step).changeRun, (*ChangeRun).level, (*ChangeRun).effects),
-	newKind(23, (*step).changeNode, anyLevel, (*ChangeNode).effects),
-	newKind(24, (*step).moveOutputs, anyLevel, noEffects),
-	newKind(25, (*step).writeACL, (*WriteACL).level, noEffects),
-	newKind(26, (*step).writeNamespace, anyLevel, (*WriteNamespace).effects),
-	newKind(27, (*step).writeSecret, anyLevel, noEffects),
-	newKind(28, (*step).setOperator, (*SetOperator).level, (*SetOperator).effects),
-	newKind(30, (*step).adoptOutputs, anyLevel, changesRun),
-	newKind(33, (*step).noteConflict, anyLevel, changesRun),
-	newKind(34, (*step).raiseLevel, anyLevel, (*RaiseLevel).effects),
-	newKind(35, (*step).followAccess, (*FollowAccess).level, noEffects),
-	newKind(40, (*step).changeShare, regionsLevel, changesRunAndKills),
-	newKind(41, (*step).regionSilent, (*RegionSilent).level, changesRunAndKills),
-	newKind(42, (*step).removeRegion, regionsLevel, (*RemoveRegion).effects),
-	newKind(43, (*step).acceptRegion, regionsLevel, noEffects),
-	newKind(50, (*step).writeStanding, (*WriteStanding).level, (*WriteStanding).effects),
-	newKind(51, (*step).startStanding, (*StartStanding).level, (*StartStanding).effects),
-	newKind(52, (*step).confirmNotices, (*ConfirmNotices).level, noEffects),
-	newKind(70, (*step).writeJoinToken, (*WriteJoinToken).level, noEffects),
-	newKind(53, (*step).writeUpload, (*WriteUpload).level, (*WriteUpload).effects),
-	newKind(71, (*step).writeMember, (*WriteMember).level, noEffects),
-	newKind(72, (*step).nodeOutOfMemory, podsLevel, (*NodeOutOfMemory).effects),
-	newKind(73, (*step).rejectTask, podsLevel, changesRunAndKills),
-	newKind(74, (*step).updateSlice, slicesLevel, changesSlices),
-	newKind(75, (*step).blockSlice, slicesLevel, changesSlices),
-	newKind(76, (*step).skipSlice, slicesLevel, changesSlices),
-	newKind(77, (*step).forgetSlices, slicesLevel, changesSlices),
+	newKind(2, (*step).bootstrap, noEffects),
+	newKind(3, (*step).registerNode, changesNodes),
+	newKind(4, (*step).setNodeEligibility, changesNodes),
+	newKind(5, (*step).nodeLost, changesNodesAndAnyRun),
+	newKind(6, (*step).registerJob, changesRun),
+	newKind(7, (*step).putChunk, (*PutChunk).effects),
+	newKind(8, (*step).sealManifest, (*SealManifest).effects),
+	newKind(9, (*step).applyPlan, (*ApplyPlan).effects),
+	newKind(10, (*step).commitPartitions, (*CommitPartitions).effects),
+	newKind(11, (*step).release, (*Release).effects),
+	newKind(12, (*step).cancelRun, changesRun),
+	newKind(13, (*step).retryRun, (*RetryRun).effects),
+	newKind(14, (*step).invalidateOutput, (*InvalidateOutput).effects),
+	newKind(15, (*step).sealResult, (*SealResult).effects),
+	newKind(16, (*step).setImageDigest, changesRun),
+	newKind(17, (*step).nodePrepareFailed, (*NodePrepareFailed).effects),
+	newKind(18, (*step).advanceTime, changesNodesAndAnyRun),
+	newKind(19, (*step).deleteRun, (*DeleteRun).effects),
+	newKind(20, (*step).reapRuns, noEffects),
+	newKind(21, (*step).changeRun, (*ChangeRun).effects),
+	newKind(23, (*step).changeNode, (*ChangeNode).effects),
+	newKind(24, (*step).moveOutputs, noEffects),
+	newKind(25, (*step).writeACL, noEffects),
+	newKind(26, (*step).writeNamespace, (*WriteNamespace).effects),
+	newKind(27, (*step).writeSecret, noEffects),
+	newKind(28, (*step).setOperator, (*SetOperator).effects),
+	newKind(30, (*step).adoptOutputs, changesRun),
+	newKind(33, (*step).noteConflict, changesRun),
+	newKind(34, (*step).raiseLevel, (*RaiseLevel).effects),
+	newKind(35, (*step).followAccess, noEffects),
+	newKind(40, (*step).changeShare, changesRunAndKills),
+	newKind(41, (*step).regionSilent, changesRunAndKills),
+	newKind(42, (*step).removeRegion, (*RemoveRegion).effects),
+	newKind(43, (*step).acceptRegion, noEffects),
+	newKind(50, (*step).writeStanding, (*WriteStanding).effects),
+	newKind(51, (*step).startStanding, (*StartStanding).effects),
+	newKind(52, (*step).confirmNotices, noEffects),
+	newKind(70, (*step).writeJoinToken, noEffects),
+	newKind(53, (*step).writeUpload, (*WriteUpload).effects),
+	newKind(71, (*step).writeMember, noEffects),
+	newKind(72, (*step).nodeOutOfMemory, (*NodeOutOfMemory).effects),
+	newKind(73, (*step).rejectTask, changesRunAndKills),
+	newKind(74, (*step).updateSlice, changesSlices),
+	newKind(75, (*step).blockSlice, changesSlices),
+	newKind(76, (*step).skipSlice, changesSlices),
+	newKind(77, (*step).forgetSlices, changesSlices),
 }
 
 // newKind returns the row for commands with a body of type T.
-func newKind[T Body](
-	number protoreflect.FieldNumber, apply func(*step, T) error, level func(T) (uint32, string), effects func(T, *Effects),
-) kind {
+func newKind[T Body](number protoreflect.FieldNumber, apply func(*step, T) error, effects func(T, *Effects)) kind {
 	return kind{
 		number: number,
 		name:   reflect.TypeFor[T]().Elem().Name(),
@@ -88,7 +85,6 @@ func newKind[T Body](
 			_, body := c.body()
 			return apply(s, body.(T))
 		},
-		level:   func(body proto.Message) (uint32, string) { return level(body.(T)) },
 		effects: func(body proto.Message, e *Effects) { effects(body.(T), e) },
 	}
 }

@@ -5,12 +5,9 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-func (*WriteMember) level() (uint32, string) { return level.Members, "members and their tokens" }
 
 // writeMember checks the token and spends it in the entry that records the member, so that no two machines get one use or one name.
 func (s *step) writeMember(c *WriteMember) error {

@@ -3,34 +3,12 @@ package fsm
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-func (c *SetOperator) level() (uint32, string) {
-	if c.Quota != nil {
-		return level.Teams, "quotas"
-	}
-	if c.Pool == nil {
-		return level.First, ""
-	}
-	var pool sheaf.Pool
-	_ = json.Unmarshal(c.Pool.PoolJson, &pool) // Apply reports the error
-	isGoogle := func(source string) bool { return strings.HasPrefix(source, "gs://") }
-	switch {
-	case pool.HasPods() && pool.Launcher.Image != "":
-		return level.Scripts, "pools with an image"
-	case pool.HasPods():
-		return level.Pods, `pools with the launcher "kubernetes"`
-	case len(pool.Node.Writable) > 0 || slices.ContainsFunc(pool.Node.Sources, isGoogle):
-		return level.Buckets, "pools with writable buckets or gs://"
-	}
-	return level.Pools, "pools"
-}
 
 // writePool stores or deletes a pool. The leader has validated it.
 func (s *step) writePool(c *WritePool) error {

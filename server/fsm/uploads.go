@@ -15,13 +15,6 @@ import (
 // uploadURL finds the uploads in a standing job, including those that are defaults of parameters.
 var uploadURL = regexp.MustCompile(`upload://[\w.-]+/[0-9a-f]{64}`)
 
-func (c *WriteUpload) level() (uint32, string) {
-	if c.GetBeginPack().GetSize() > 0 {
-		return level.Teams, "sizes of uploads"
-	}
-	return level.Travel, "uploads"
-}
-
 func (c *WriteUpload) effects(e *Effects) {
 	e.addRun(c.GetBeginPack().GetRun())
 	e.DeletesAnyRun = c.GetExpire() != nil

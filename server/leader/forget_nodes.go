@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -39,9 +38,6 @@ func (r *nodeReaper) Run(ctx context.Context) error {
 // expiredNodes returns the nodes to forget. A lasting client stays while a run may need it, or if an operator has excluded it: it would
 // come back eligible.
 func expiredNodes(snap *state.Snapshot, nowMs int64) (expired []*state.Node) {
-	if snap.Level() < level.Pools {
-		return nil
-	}
 	for n := range snap.Nodes() {
 		down := time.Duration(nowMs-n.LostMs) * time.Millisecond
 		switch {

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/sheaf-run/agent/server/control"
@@ -19,12 +20,9 @@ func (l levelRaiser) Run(ctx context.Context) error {
 	for {
 		supported, changed := l.supported(ctx)
 		var retry time.Duration
-		if current := l.Snapshot().Level(); supported > current {
-			if _, err := l.Propose(ctx, &fsm.RaiseLevel{Level: supported}); err == nil {
-				l.Logger.Info("raised the level of the log: all servers support it, and older versions can no longer join",
-					"from", current, "to", supported)
-			} else if ctx.Err() == nil {
-				l.Logger.Warn("cannot raise the level of the log", "level", supported, "error", err)
+		if supported > l.Snapshot().Level() {
+			if err := raiseLevel(ctx, l.Env, supported); err != nil && ctx.Err() == nil {
+				l.Logger.Warn("cannot raise the level of the log", "error", err)
 				retry = control.RetryDelay
 			}
 		}
@@ -38,9 +36,14 @@ func (l levelRaiser) Run(ctx context.Context) error {
 // submission can arrive before the levelRaiser has run.
 func (t *Term) raiseLevelTo(ctx context.Context, required uint32) bool {
 	supported, _ := t.config.SupportedLevel(ctx)
-	if supported < required {
-		return false
+	return supported >= required && raiseLevel(ctx, t.Env, supported) == nil
+}
+
+func raiseLevel(ctx context.Context, env control.Env, to uint32) error {
+	from := env.Snapshot().Level()
+	if _, err := env.Propose(ctx, &fsm.RaiseLevel{Level: to}); err != nil {
+		return fmt.Errorf("raise the log to level %d: %w", to, err)
 	}
-	_, err := t.Propose(ctx, &fsm.RaiseLevel{Level: supported})
-	return err == nil
+	env.Logger.Info("raised the level of the log: all servers support it, and older versions can no longer join", "from", from, "to", to)
+	return nil
 }

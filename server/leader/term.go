@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/clock"
@@ -72,6 +73,8 @@ type Config struct {
 	// SupportedLevel returns the highest level of the log that all servers support, and a channel that is closed when that may have
 	// changed.
 	SupportedLevel func(context.Context) (uint32, <-chan struct{})
+	// CheckPeerLevels returns an error if another server is known to be below the floor.
+	CheckPeerLevels func(context.Context) error
 	// LevelError returns the error for a feature that requires a higher level than the log has.
 	LevelError func(feature string, required uint32) error
 	// PeerClocks is for [clock.SkewDetector].
@@ -197,10 +200,8 @@ func startClock(c Config) *clock.Clock {
 
 // Run leads until ctx is done, and returns once all components have stopped. It calls ready when the term accepts work.
 func (t *Term) Run(ctx context.Context, ready func()) error {
-	if t.Snapshot().Cluster().ID == "" {
-		if _, err := t.Propose(ctx, &fsm.Bootstrap{ClusterId: t.config.NewClusterID(), Region: t.config.Region}); err != nil {
-			return fmt.Errorf("name the cluster: %w", err)
-		}
+	if err := t.prepareLog(ctx); err != nil {
+		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, c := range t.components {
@@ -217,4 +218,25 @@ func (t *Term) Run(ctx context.Context, ready func()) error {
 	ready()
 	defer t.stopped.Store(true)
 	return g.Wait()
+}
+
+// prepareLog names a new cluster, and raises the log to the floor, which all components assume. If that would halt another server, it
+// writes nothing.
+func (t *Term) prepareLog(ctx context.Context) error {
+	isBelowFloor := t.Snapshot().Level() < level.Floor
+	if isBelowFloor {
+		if err := t.config.CheckPeerLevels(ctx); err != nil {
+			return err
+		}
+	}
+	if t.Snapshot().Cluster().ID == "" {
+		if _, err := t.Propose(ctx, &fsm.Bootstrap{ClusterId: t.config.NewClusterID(), Region: t.config.Region}); err != nil {
+			return fmt.Errorf("name the cluster: %w", err)
+		}
+	}
+	if !isBelowFloor {
+		return nil
+	}
+	supported, _ := t.config.SupportedLevel(ctx)
+	return raiseLevel(ctx, t.Env, max(supported, level.Floor))
 }

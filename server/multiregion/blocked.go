@@ -6,7 +6,6 @@ import (
 	"maps"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -59,7 +58,7 @@ func (m *Monitor) checkBlocked(
 	ctx context.Context, snap *state.Snapshot, r *state.Run, n *state.Node, age time.Duration,
 ) (time.Duration, error) {
 	b, blocked := m.blockage(n.Remote, r.ID)
-	if !blocked || !r.HasFixedShare(n.Remote) || r.WaitsIndefinitely() || snap.Level() < level.Recovery {
+	if !blocked || !r.HasFixedShare(n.Remote) || r.WaitsIndefinitely() {
 		return 0, nil
 	}
 	if left := time.Duration(r.Job.Multiregion.Grace) - min(age, time.Since(b.since)); left > 0 {

@@ -49,8 +49,7 @@ type gapReports struct {
 	leftFiles bool // tasks left files that are not kept
 }
 
-// Lookup returns how many bytes are missing from the logs of a committed output. It fails if the output's node does not respond. A node of
-// an older version cannot report gaps, and counts as having none.
+// Lookup returns how many bytes are missing from the logs of a committed output. It fails if the output's node does not respond.
 func (f *GapFinder) Lookup(ctx context.Context, m state.Origin) (Gap, error) {
 	a := f.queryNodes(ctx, m.Run)
 	return a.gaps[m.Row.Node][execution{uint32(m.Partition), m.Row.Attempt}], a.errs[m.Row.Node]
@@ -183,7 +182,7 @@ func (f *GapFinder) queryNode(ctx context.Context, number uint32, run sheaf.RunI
 	for {
 		m, err := stream.Recv()
 		switch {
-		case errors.Is(err, io.EOF), status.Code(err) == codes.Unimplemented:
+		case errors.Is(err, io.EOF):
 			return found, leftFiles, nil
 		case err != nil:
 			return nil, false, fmt.Errorf("query node %s: %w", n.ID, err)

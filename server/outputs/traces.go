@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -110,14 +109,10 @@ func (f *GapFinder) CheckRegion(ctx context.Context, region string, runs []*stat
 	if err == nil {
 		reply, err = f.requestCheck(ctx, sheaf.RegionNode(region), req)
 	}
-	reason := "it cannot check its outputs: " + status.Convert(err).Message()
-	switch status.Code(err) {
-	case codes.OK:
-		return reply
-	case codes.Unimplemented:
-		reason = "its servers cannot check their outputs: upgrade them"
+	if err != nil {
+		return &wire.CheckTracesReply{Difference: "it cannot check its outputs: " + status.Convert(err).Message()}
 	}
-	return &wire.CheckTracesReply{Difference: reason}
+	return reply
 }
 
 // runsByNode returns runs by the numbers of this region's nodes that keep their records and respond.
@@ -153,10 +148,7 @@ func (f *GapFinder) requestCheck(ctx context.Context, node sheaf.NodeID, req *wi
 
 func (f *GapFinder) checkNode(ctx context.Context, n *state.Node, req *wire.CheckTracesRequest) *wire.CheckTracesReply {
 	reply, err := f.requestCheck(ctx, n.ID, req)
-	switch {
-	case status.Code(err) == codes.Unimplemented && len(req.Traces) == 0:
-		return &wire.CheckTracesReply{Untraced: req.Runs}
-	case err != nil:
+	if err != nil {
 		message := status.Convert(err).Message()
 		return &wire.CheckTracesReply{Difference: fmt.Sprintf("node %s cannot compare its files: %s", n.Name, message)}
 	}

@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 )
@@ -52,9 +51,6 @@ func newCommitter(log Applier, applied func(*wire.Results, *wire.Answers), sendA
 
 // add queues results that have passed Check. It blocks while too many are in flight.
 func (c *committer) add(ctx context.Context, r *wire.Results, sess *session) error {
-	if r.Restarts != nil && sess.hub.Snapshot().Level() < level.Teams { // the other region was upgraded first
-		r.Restarts = nil
-	}
 	for _, x := range splitResults(r) {
 		select {
 		case c.queue <- resultPart{x, proto.Size(x) + 8, sess}:

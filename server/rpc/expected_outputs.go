@@ -27,7 +27,7 @@ func (h *Hub) takeOutputCheck(node sheaf.NodeID) bool {
 }
 
 // CheckOutputs makes a node verify that it has the outputs of a run that the log records for it; an empty run means all runs. The node
-// responds with Lacking if some are missing. Older agents do not respond: a missing output is then found when somebody reads it.
+// responds with Lacking if some are missing.
 func (h *Hub) CheckOutputs(node sheaf.NodeID, run sheaf.RunID) {
 	snap := h.Snapshot()
 	n := snap.Node(node)

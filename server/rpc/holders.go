@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/internal/network/delivery"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -69,7 +68,7 @@ func (s *Service) findHolder(ctx context.Context, req *wire.FindHolderRequest) (
 	}
 	holder := h.chooseHolder(snap, n, r, req)
 	if holder == nil && req.HasObjects {
-		return nil, sheaf.Unavailable.New("no lasting client of this version accepts results and may write to the bucket")
+		return nil, sheaf.Unavailable.New("no lasting client accepts results and may write to the bucket")
 	} else if holder == nil {
 		return nil, sheaf.Unavailable.New("no lasting client accepts results: all are down, ineligible, draining or full")
 	}
@@ -81,7 +80,7 @@ func (s *Service) findHolder(ctx context.Context, req *wire.FindHolderRequest) (
 	return &wire.FindHolderResponse{Valid: valid, Holder: string(holder.ID), Token: h.tokens.Sign(&wire.DataClaims{
 		Run: e.Run, Holder: string(n.ID), HolderName: n.Name, Outputs: valid, ExpiresMs: h.NowMs() + datatoken.Lifetime.Milliseconds(),
 		Push: true, PushBytes: int64(task.Resources.LimitsOn(n.Resources).Disk),
-		Bucket: delivery.Bucket(r.Job), Delivered: isDelivered && snap.Level() >= level.Buckets,
+		Bucket: delivery.Bucket(r.Job), Delivered: isDelivered,
 	})}, nil
 }
 
@@ -199,9 +198,6 @@ func (h *Hub) EvictRun(run sheaf.RunID) {
 // holdsObjects reports whether a node can hold outputs whose files are in the bucket of a job. Those that a command completes need no
 // access, unless somebody asks the cluster for them.
 func holdsObjects(n *state.Node, job *sheaf.Job) bool {
-	if level.ForNode(n.Attributes) < level.Buckets {
-		return false
-	}
 	if job.Publish == nil {
 		return true
 	}

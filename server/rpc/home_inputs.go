@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -49,7 +48,7 @@ func (h *Hub) keeper(snap *state.Snapshot, namespace string) (best *state.Node) 
 	var bestRank [sha256.Size]byte
 	for _, n := range h.Holders(snap) {
 		rank := sha256.Sum256([]byte(namespace + "/" + string(n.ID)))
-		if level.ForNode(n.Attributes) >= level.Shares && h.Connected(n.ID) && bytes.Compare(rank[:], bestRank[:]) > 0 {
+		if h.Connected(n.ID) && bytes.Compare(rank[:], bestRank[:]) > 0 {
 			best, bestRank = n, rank
 		}
 	}

@@ -93,7 +93,6 @@ type Hub struct {
 	core           *dispatch.Core
 	sessions       map[sheaf.NodeID]*session // open or opening, the latest of each node
 	outputCheckDue map[sheaf.NodeID]bool     // false once the check was requested
-	incomplete     map[sheaf.NodeID]bool     // registered without the namespaces of its sources
 	closed         bool                      // the term has ended
 	serving        sync.WaitGroup            // sessions
 }
@@ -107,7 +106,7 @@ var errReplaced = sheaf.Unavailable.New("the node has opened another session")
 // NewHub returns the hub of a new term.
 func NewHub(c HubConfig) *Hub {
 	h := &Hub{HubConfig: c, core: dispatch.New(), sessions: map[sheaf.NodeID]*session{}, outputCheckDue: map[sheaf.NodeID]bool{},
-		incomplete: map[sheaf.NodeID]bool{}, tokens: datatoken.NewSigner()}
+		tokens: datatoken.NewSigner()}
 	h.committer = newCommitter(c.Log, c.Observer.Ended, h.sendAnswers)
 	h.verify, h.barrier = newCoalescer("verify leadership", c.Verify), newCoalescer("wait for committed entries", c.Barrier)
 	return h

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
@@ -171,10 +170,6 @@ func (o *outputStream) sendResult() error {
 
 // sendEmptyResult sends the digest of a manifest without lines, which no node has.
 func (o *outputStream) sendEmptyResult() error {
-	if o.reader != nil && level.ForNode(o.reader.Attributes) < level.Teams { // it would wait for a node without a name
-		return sheaf.Unavailable.Errorf("the result of run %s is empty, which node %s cannot read; upgrade that node",
-			o.run.ID, o.reader.Name)
-	}
 	digest := sha256.Sum256(nil)
 	return o.send(&wire.Outputs{SealedDigest: digest[:]})
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/sheaf"
@@ -73,9 +72,6 @@ func (s *session) handleResults(ctx context.Context, r *wire.Results) error {
 	if sheaf.NodeID(r.Node) != s.node {
 		return sheaf.Denied.Errorf("node %s reports results of node %q", s.node, r.Node)
 	}
-	if r.Executor != "" && s.hub.Snapshot().Level() < level.Pools {
-		return sheaf.Denied.Errorf("node %s reports results of node %q", s.node, r.Executor)
-	}
 	if err := r.Check(); err != nil {
 		return err
 	}
@@ -124,9 +120,6 @@ func (s *session) handleHeartbeat(ctx context.Context, p *wire.Pulse) error {
 	s.lease = lease
 	s.mu.Unlock()
 	s.wake()
-	if err := s.checkIncomplete(); err != nil {
-		return err
-	}
 	return s.fenceCopy(ctx)
 }
 
@@ -148,9 +141,6 @@ func batchDelay(clients int) time.Duration {
 // handlePrepared records the digest to which a run's image was resolved, or that this node cannot prepare it. If the command is rejected,
 // the run is gone or the session has ended; neither is the client's fault.
 func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) error {
-	if s.hub.Snapshot().Level() < level.Recovery { // older servers halt at unknown fields
-		p.Warning, p.RetryAfterMs = "", 0
-	}
 	if p.Error != "" {
 		s.mu.Lock()
 		s.resendSpecs[sheaf.RunID(p.Run)] = true // the run may be pinned to an image by now
@@ -216,7 +206,7 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 // warn adds a warning to a run, unless it has that one or is gone. A region also returns the warnings of the split.
 func (s *session) warn(ctx context.Context, run, warning string) error {
 	snap := s.hub.Snapshot()
-	if r := snap.Run(sheaf.RunID(run)); r == nil || snap.Level() < level.Teams || slices.Contains(r.Manifest.Warnings, warning) {
+	if r := snap.Run(sheaf.RunID(run)); r == nil || slices.Contains(r.Manifest.Warnings, warning) {
 		return nil
 	}
 	_, err := s.hub.propose(ctx, fsm.NewCommand(&fsm.SetImageDigest{Run: run, Warning: warning}))

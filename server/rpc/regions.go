@@ -66,12 +66,7 @@ func (s *session) unsupported(r *state.Run) string {
 	if s.region == "" || r == nil {
 		return ""
 	}
-	share := r.Job.ShareOf(s.region, 1)
-	if feature := level.SharesFeature(share); feature != "" && s.logLevel < level.Shares {
-		return fmt.Sprintf("its servers do not support %s: upgrade them", feature)
-	}
-	// Regions report their level from level.Recovery on.
-	if needs, feature := level.ForJob(share); needs > max(int(s.level), level.Starts) {
+	if needs, feature := level.ForJob(r.Job.ShareOf(s.region, 1)); needs > int(s.level) {
 		return fmt.Sprintf("its servers do not support %s: upgrade them", feature)
 	}
 	return ""
@@ -79,8 +74,8 @@ func (s *session) unsupported(r *state.Run) string {
 
 // describeShare turns the spec of a run into that of the region's share.
 func (s *session) describeShare(spec *wire.RunSpec, snap *state.Snapshot, r *state.Run) {
-	job := r.SharedJob(s.region, s.logLevel >= level.Shares)
-	spec.JobJson = state.JobJSONAt(s.level, state.EncodeJob(job))
+	job := r.SharedJob(s.region)
+	spec.JobJson = state.EncodeJob(job)
 	spec.Created, spec.Epoch, spec.Paused = r.Created, snap.Epoch(), r.Paused()
 	spec.ManifestDigest = nil
 	if root := r.SharedRoot(s.region); spec.SplitAttempt > 0 && job.Splits() {
@@ -92,7 +87,7 @@ func (s *session) describeShare(spec *wire.RunSpec, snap *state.Snapshot, r *sta
 
 // warnIndirect warns a run with direct uploads when a region gets its first partitions. It runs in the sender.
 func (s *session) warnIndirect(ctx context.Context, r *state.Run) error {
-	if s.region == "" || r == nil || s.knownRuns[r.ID] || delivery.Bucket(r.Job) == nil || s.hub.Snapshot().Level() < level.Teams {
+	if s.region == "" || r == nil || s.knownRuns[r.ID] || delivery.Bucket(r.Job) == nil {
 		return nil
 	}
 	_, err := s.hub.propose(ctx, fsm.NewCommand(&fsm.SetImageDigest{Run: string(r.ID),

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -81,6 +82,9 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 	if n.Region != s.region {
 		return nil, sheaf.Denied.Errorf("the node is in region %q, but this server is in region %q", n.Region, s.region).WithField("region")
 	}
+	if err := level.CheckFloor("client "+n.Name, level.ForNode(n.Attributes)); err != nil {
+		return nil, err
+	}
 	defer s.registrationLocks.lock(n.ID)()
 	if err := authorizeRegistration(ctx, h.Snapshot(), &n); err != nil {
 		return nil, err
@@ -116,7 +120,6 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 			"name", n.Name)
 		h.requireOutputCheck(n.ID)
 	}
-	h.recordIncomplete(&n)
 	h.Renew(n.ID, now)
 	h.CloseOutdated(n.ID)
 	return &wire.RegisterResponse{Session: reply.Session, ClusterId: cluster.ID}, nil

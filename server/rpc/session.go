@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server/dispatch"
@@ -33,15 +35,14 @@ const (
 
 // session is one node's stream.
 type session struct {
-	hub      *Hub
-	node     sheaf.NodeID
-	region   string // the region that the node represents; empty for a client
-	level    uint32 // the highest that a region supports
-	logLevel uint32 // of a region; 0 if it supports less than level.Shares
-	number   uint64
-	boot     string
-	cancel   context.CancelCauseFunc
-	done     chan struct{} // closed by Hub.removeSession
+	hub    *Hub
+	node   sheaf.NodeID
+	region string // the region that the node represents; empty for a client
+	level  uint32 // the highest that a region supports
+	number uint64
+	boot   string
+	cancel context.CancelCauseFunc
+	done   chan struct{} // closed by Hub.removeSession
 
 	transient   *sheaf.NodeTransient                // nil for a lasting client
 	lateDigests map[preparedKey]*wire.PrepareResult // guarded by handling: see mayReportPrepared
@@ -97,7 +98,7 @@ func (h *Hub) serve(st stream, region string) error {
 		return err
 	}
 	if region != "" || sheaf.IsRegionNode(sheaf.NodeID(hello.Node)) {
-		err = authorizeRegion(region, sheaf.NodeID(hello.Node))
+		err = cmp.Or(authorizeRegion(region, sheaf.NodeID(hello.Node)), level.CheckFloor("region "+region, min(hello.Level, hello.LogLevel)))
 	} else {
 		err = authorizeNode(ctx, h.Snapshot(), sheaf.NodeID(hello.Node))
 	}
@@ -114,7 +115,7 @@ func (h *Hub) serve(st stream, region string) error {
 	defer h.serving.Done()
 
 	s := &session{
-		hub: h, region: region, level: hello.Level, logLevel: hello.LogLevel, node: sheaf.NodeID(hello.Node),
+		hub: h, region: region, level: hello.Level, node: sheaf.NodeID(hello.Node),
 		number: hello.Session,
 		boot:   hello.BootId, cancel: cancel, done: make(chan struct{}), workDue: true,
 		wakeup: make(chan struct{}, 1), drained: make(chan struct{}, 1), specs: map[sheaf.RunID]specVersion{},

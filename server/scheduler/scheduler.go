@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -139,10 +138,6 @@ func Schedule(r Request) Plan {
 	plan := Plan{Explanation: explanation}
 	switch r.Kind {
 	case Split, Merge, Reduce:
-		if r.Kind == Split && r.Job.Reuse &&
-			slices.ContainsFunc(candidates, func(c candidate) bool { return match.SupportsStamps(c.Node.Node) }) {
-			candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return !match.SupportsStamps(c.Node.Node) })
-		}
 		if best := pick(r.Kind, candidates); best != nil {
 			plan.Placements = []Placement{{Node: best.ID, Session: best.Session}}
 		}

@@ -37,7 +37,7 @@ func (c corrections) keys(x *state.Standing) (keys []string) {
 
 // findCorrections updates the job's corrections, unless that was done for this interval: events cause many more polls.
 func (q *poll) findCorrections(ctx context.Context) {
-	if q.x.Slices == nil || len(watchedLatest(q.spec)) == 0 {
+	if len(watchedLatest(q.spec)) == 0 {
 		return
 	}
 	q.mu.Lock()

@@ -36,7 +36,7 @@ func isFilled(spec *sheaf.Job, in sheaf.Input) bool {
 // sourceDigests returns the digests of the sources of a job without a trigger, if a backfill may need them.
 func (p *Poller) sourceDigests(ctx context.Context, x *state.Standing, run *sheaf.Job) surveyResult {
 	inputs := outsideInputs(run)
-	if len(inputs) == 0 || x.Slices == nil || run.Retry.Attempts == 1 || len(p.Snapshot().Followers(x.Namespace, x.Name)) == 0 {
+	if len(inputs) == 0 || run.Retry.Attempts == 1 || len(p.Snapshot().Followers(x.Namespace, x.Name)) == 0 {
 		return surveyResult{}
 	}
 	spec := x.Job()

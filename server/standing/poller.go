@@ -35,8 +35,8 @@ type Federation interface {
 type Cluster struct {
 	// Node connects to the service of a node.
 	Node func(sheaf.NodeID) (wire.NodesClient, error)
-	// FindReader returns a node that can read all inputs of a job and supports a level.
-	FindReader func(job *sheaf.Job, level int) (sheaf.NodeID, error)
+	// FindReader returns a node that can read all inputs of a job.
+	FindReader func(job *sheaf.Job) (sheaf.NodeID, error)
 	// Grant returns a token that allows a node to read the result of a run.
 	Grant      func(*sheaf.Node, sheaf.RunID) []byte
 	Federation Federation // nil if the region belongs to none

@@ -48,7 +48,7 @@ func (p *Pruner) prune(ctx context.Context) error {
 	}
 	var jobs []*state.Standing
 	for x := range snap.AllStanding() {
-		if x.Slices != nil && len(x.Slices.All) > 1 {
+		if len(x.Slices.All) > 1 {
 			jobs = append(jobs, x)
 		}
 	}

@@ -71,9 +71,6 @@ func (q *poll) carryProblems() {
 
 // recordProblem returns the command that brings the log up to date about one blocked slice, or nil.
 func (q *poll) recordProblem() fsm.Body {
-	if q.x.Slices == nil {
-		return nil
-	}
 	command := func(s *state.Slice, isBlocked bool, reason string) fsm.Body {
 		return &fsm.BlockSlice{Namespace: q.x.Namespace, Name: q.x.Name, Modified: q.x.Modified, Slice: fsm.NewSliceRecord(s.Values, nil),
 			Blocked: isBlocked, Reason: reason}

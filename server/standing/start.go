@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/standing/chain"
 	"github.com/sheaf-run/agent/server/standing/periodic"
@@ -52,7 +51,7 @@ func (p *Poller) Prepare(x *state.Standing, start Start) (*sheaf.Job, *fsm.Slice
 		return nil, nil, err
 	}
 	job, err = p.jobForStart(env, x, job, s, start.Time)
-	return job, sliceRecord(x, s), err
+	return job, fsm.NewSliceRecord(s.Values, s.Origin), err
 }
 
 // ownValues returns the values by which a follower's start makes a slice of its own: those that differ from a constant default. The time
@@ -69,14 +68,6 @@ func ownValues(job *sheaf.Job, start Start) sheaf.Params {
 		}
 	}
 	return own
-}
-
-// sliceRecord returns nil below the level of slices.
-func sliceRecord(x *state.Standing, s chain.Start) *fsm.SliceRecord {
-	if x.Slices == nil {
-		return nil
-	}
-	return fsm.NewSliceRecord(s.Values, s.Origin)
 }
 
 // jobForStart returns the job of a run.
@@ -106,5 +97,5 @@ func (p *Poller) StaysBlocked(x *state.Standing) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j := p.jobs[jobKey{x.Namespace, x.Name}]
-	return x.Unreadable && j != nil && j.IsBlocked() && p.Snapshot().Level() >= level.Chains
+	return x.Unreadable && j != nil && j.IsBlocked()
 }

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -83,7 +82,7 @@ func (p *Poller) surveyPinned(
 				return surveyResult{notReady: fmt.Sprintf("input %q has no marker file %q yet", name, settings.When)}, nil
 			}
 			digest = withInherited(digest, job, name)
-			if i < len(reply.Stamp) && p.Snapshot().Level() >= level.Recovery { // an older leader would see a change
+			if i < len(reply.Stamp) {
 				digest = slices.Concat(digest, reply.Stamp[i])
 			}
 			result.digests = append(result.digests, state.InputDigest{Input: name, Digest: digest})
@@ -159,9 +158,6 @@ func (p *Poller) surveyGroup(ctx context.Context, group inputGroup, reads []shea
 	if err == nil {
 		reply, err = wire.NewRegionsClient(conn).SurveyInputs(ctx, req)
 	}
-	if status.Code(err) == codes.Unimplemented {
-		return nil, fmt.Errorf("region %s cannot list inputs for a trigger: upgrade its servers", group.region)
-	}
 	return reply, surveyError("region "+group.region, req, reply, err)
 }
 
@@ -210,11 +206,7 @@ func (p *Poller) pickNode(job *sheaf.Job, j *polledJob) (*state.Node, error) {
 	if n := p.Snapshot().Node(last); n != nil && n.Status == sheaf.NodeReady {
 		return n, nil
 	}
-	required := level.Starts
-	if job.Trigger != nil { // it has a marker file
-		required = level.Recovery
-	}
-	id, err := p.cluster.FindReader(job, required)
+	id, err := p.cluster.FindReader(job)
 	if err != nil {
 		return nil, err
 	}

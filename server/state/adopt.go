@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -13,6 +12,8 @@ import (
 // that other regions detect the rollback. It ends this region's shares of their runs, because it may have reported results since that the
 // snapshot lacks; their homes then assign the partitions again. It ends listings of inputs for runs over several regions, because the files
 // may have changed since. It rejects a snapshot of another region.
+//
+// The snapshot keeps its level. The next term raises it by a log entry, which also converts what the levels between have changed.
 func Adopt(w io.Writer, r io.Reader, present *Snapshot) error {
 	c := present.Cluster()
 	in := &frameReader{r: bufio.NewReaderSize(r, 1<<20)}
@@ -21,12 +22,7 @@ func Adopt(w io.Writer, r io.Reader, present *Snapshot) error {
 	}
 	buf := bufio.NewWriterSize(w, 1<<20)
 	out := &frameWriter{w: buf}
-	// The leader would raise an older snapshot to this level anyway, but might place attempts before that.
-	var minLevel uint32
-	if present.Level() >= level.Images {
-		minLevel = present.Level()
-	}
-	if err := out.header(max(in.version, snapshotVersion(minLevel))); err != nil {
+	if err := out.header(in.version); err != nil {
 		return err
 	}
 	var m meta
@@ -44,17 +40,10 @@ func Adopt(w io.Writer, r io.Reader, present *Snapshot) error {
 			if m.Cluster.Region != c.Region {
 				return sheaf.Conflict.Errorf("the snapshot is of region %q, and this is %q", m.Cluster.Region, c.Region)
 			}
-			m.Level = max(m.Level, minLevel)
-			if m.Level >= level.Regions && m.Cluster.ID != c.ID && m.Authority == "" {
+			if m.Cluster.ID != c.ID && m.Authority == "" {
 				m.Predecessor = m.Cluster.ID
 			}
-			m.Cluster = c
-			if m.Level >= level.Regions {
-				m.Epoch = max(m.Epoch, present.Epoch()) + 1
-			}
-			if m.Level >= level.Images {
-				m.Restored = m.Index
-			}
+			m.Cluster, m.Epoch, m.Restored = c, max(m.Epoch, present.Epoch())+1, m.Index
 			err = out.json(kindMeta, m)
 		case kindRun:
 			rec := runRecord{Run: new(Run)}

@@ -68,8 +68,7 @@ func (t *Txn) Pin(r *Run) error {
 	return nil
 }
 
-// Pinned returns the job with the results that it reads pinned, as if it were submitted now. It returns a Conflict if the log's
-// level does not allow that.
+// Pinned returns the job with the results that it reads pinned, as if it were submitted now.
 func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 	if _, err := s.resolveUploads(&job); err != nil {
 		return job, nil, err
@@ -87,12 +86,6 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 	reads, err := resolveReads(s.txn(), &job, after, level.Newest)
 	if err != nil || len(reads) == 0 {
 		return job, nil, err
-	}
-	for _, id := range reads { // the state machine would take an older result
-		if r := s.Run(id); r.Complete() && !r.CompleteAt(s.Level()) && !slices.Contains(after, r) {
-			return job, nil, sheaf.Conflict.Errorf("the result of run %s is empty, which not all servers can read yet", id).
-				WithField("inputs").WithHintf("upgrade all servers, or write after = [%q]", id)
-		}
 	}
 	job.Inputs = slices.Clone(job.Inputs)
 	(&Run{Job: &job, Reads: reads}).pin()

@@ -12,11 +12,10 @@ import (
 
 // The functions in this file return the jobs that a home sends to other regions.
 
-// SharedJob returns the job for a region that runs partitions of the run. It has reuse only if the region can tell later whether its
-// outputs are still valid.
-func (r *Run) SharedJob(region string, checksReuse bool) *sheaf.Job {
+// SharedJob returns the job for a region that runs partitions of the run.
+func (r *Run) SharedJob(region string) *sheaf.Job {
 	share := r.ResolvedJob().ShareOf(region, r.Counts().Total)
-	share.Task.Env, share.Reuse = r.envIn(region), r.Job.Reuse && checksReuse
+	share.Task.Env, share.Reuse = r.envIn(region), r.Job.Reuse
 	for i, in := range share.Inputs {
 		if in.Broadcast && !in.Latest && share.Split == nil { // so that the share has a manifest too
 			share.Inputs[i].Result = r.Manifest.Broadcasts[in.Name]

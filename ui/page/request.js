@@ -93,24 +93,12 @@ export async function send(method, path, { query, body, signal, headers = {} } =
 /** Parses JSON of the API, in which null is an empty list or map. Other values are left out if they are absent. @param {string} text */
 function parse(text) { return JSON.parse(text, (_, value) => value ?? []); }
 
-/** Parameters that a leader of version 0.2.0 rejects, with their substitutes. */
-const substitutes = new Map([['active_first', 'newest'], ['search', 'prefix'], ['fold', '']]);
-
-/** @param {string} path @param {Query} query @param {AbortSignal} [signal] @returns {Promise<Response>} */
-function get(path, query, signal) {
-  return send('GET', path, { query, signal }).catch((error) => {
-    const substitute = substitutes.get(error.field), { [error.field]: value, ...rest } = query;
-    if (substitute === undefined || !value) throw error;
-    return get(path, substitute ? { ...rest, [substitute]: value } : rest, signal);
-  });
-}
-
 /**
  * Reads JSON, with its state index, the token of the next page, and the totals of a list.
  * @param {string} path @param {Query} [query] @param {AbortSignal} [signal]
  */
 export async function read(path, query = {}, signal) {
-  const response = await get(path, query, signal);
+  const response = await send('GET', path, { query, signal });
   const data = parse(await response.text()), header = (/** @type {string} */ name) => response.headers.get('X-Sheaf-' + name) ?? '';
   signal?.throwIfAborted();
   return { data, index: header('Index'), next: header('NextToken'), total: Number(header('Total')), troubled: Number(header('Troubled')) };

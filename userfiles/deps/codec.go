@@ -40,20 +40,12 @@ const maxPathBytes = 8 << 10
 var errInvalid = errors.New("the trace is invalid")
 
 // Encode returns the stored form of a trace.
-func (t *Trace) Encode() []byte { return t.encode(false) }
-
-func (t *Trace) encode(verdicts bool) []byte {
-	if verdicts && t.Gap != "" {
-		t = &Trace{Gap: t.Gap, Aborted: t.Aborted, Sets: t.Sets, Calls: t.Calls}
-	}
-	b := []byte{traceVersion, boolByte(t.Aborted)*flagAborted | boolByte(t.Host != "")*flagHost | boolByte(t.Minor)*flagMinor}
-	if !verdicts {
-		b[1] |= flagUsed
-	}
+func (t *Trace) Encode() []byte {
+	b := []byte{traceVersion, boolByte(t.Aborted)*flagAborted | boolByte(t.Host != "")*flagHost | boolByte(t.Minor)*flagMinor | flagUsed}
 	if t.Host != "" {
 		b = appendString(b, t.Host)
 	}
-	b = appendAccesses(appendString(b, t.Gap), t.Accesses, verdicts)
+	b = AppendSet(appendString(b, t.Gap), t.Accesses)
 	b = binary.AppendUvarint(b, uint64(len(t.Shared)))
 	for _, id := range t.Shared {
 		b = binary.LittleEndian.AppendUint64(b, uint64(id))
@@ -68,24 +60,19 @@ func (t *Trace) encode(verdicts bool) []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(len(t.Sets)))
 	for _, id := range slices.Sorted(maps.Keys(t.Sets)) {
-		b = appendAccesses(binary.LittleEndian.AppendUint64(b, uint64(id)), t.Sets[id], verdicts)
+		b = AppendSet(binary.LittleEndian.AppendUint64(b, uint64(id)), t.Sets[id])
 	}
 	if len(t.Calls) > 0 {
 		b = binary.AppendUvarint(b, uint64(len(t.Calls)))
 	}
 	for _, call := range t.Calls {
-		b = appendString(b, string(call.encode(verdicts)))
+		b = appendString(b, string(call.Encode()))
 	}
 	return b
 }
 
 // AppendSet appends the stored form of a list of accesses.
-func AppendSet(b []byte, list []Access) []byte { return appendAccesses(b, list, false) }
-
-func appendAccesses(b []byte, list []Access, verdicts bool) []byte {
-	if verdicts {
-		list = toVerdicts(list)
-	}
+func AppendSet(b []byte, list []Access) []byte {
 	b = binary.AppendUvarint(b, uint64(len(list)))
 	previous := ""
 	for _, a := range list {
@@ -94,7 +81,7 @@ func appendAccesses(b []byte, list []Access, verdicts bool) []byte {
 			common++
 		}
 		b = appendString(binary.AppendUvarint(b, uint64(common)), a.Path[common:])
-		if b = append(b, byte(a.Use)); a.Use&^inputUses == 0 || verdicts {
+		if b = append(b, byte(a.Use)); a.Use&^inputUses == 0 {
 			b = appendStamp(b, a.Stamp, 0)
 		} else {
 			b = appendStamp(append(appendStamp(b, a.Stamp, hasFacts), byte(a.Use>>8)), a.Before, 0)

@@ -2,14 +2,14 @@ package deps
 
 import "encoding/json"
 
-// RequestMeta is the key of a job's meta that has a [Request], as JSON. Older clients ignore it, and run the tasks without a trace.
+// RequestMeta is the key of a job's meta that has a [Request], as JSON.
 const RequestMeta = "sheaf.trace"
 
 // Request has the exec tasks of a job traced. Its paths are those of a [Scope].
 type Request struct {
 	Roots []string `json:"roots,omitempty"`
 	Own   []string `json:"own,omitempty"`
-	// Facts says that the command can read the facts in traces. That of 0.4.0 gets verdicts.
+	// Facts is always set. Without it, a client of 0.9.0 writes traces in the weaker format of 0.4.0.
 	Facts bool `json:"facts,omitempty"`
 }
 

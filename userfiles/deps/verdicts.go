@@ -31,31 +31,3 @@ func fromVerdict(a Access) Access {
 	}
 	return a
 }
-
-// EncodeVerdicts returns the stored form of a trace that a command of 0.4.0 can read.
-func (t *Trace) EncodeVerdicts() []byte { return t.encode(true) }
-
-func toVerdicts(list []Access) (verdicts []Access) {
-	for _, a := range list {
-		if a.isIdleAppend() {
-			continue
-		}
-		v := Access{Path: a.Path, Use: a.Use & inputUses, Stamp: a.Stamp}
-		if v.Stamp.Mode = 0; v.Stamp.Kind == SampledFile || v.Stamp.Kind == UnreadFile {
-			v.Stamp.Kind = LargeFile // it stays equal while its Version does
-		}
-		if a.IsTemporary() {
-			a.Use |= Created | Removed
-		}
-		if a.change() != Unchanged {
-			v.Use |= writtenVerdict
-			for _, row := range verdictFacts {
-				if a.Use&row.facts == row.facts {
-					v.Use |= row.verdict
-				}
-			}
-		}
-		verdicts = append(verdicts, v)
-	}
-	return verdicts
-}

@@ -77,8 +77,8 @@ type Proxy struct {
 // New returns a proxy. It opens no connections yet.
 func New(conf Config) *Proxy { return &Proxy{conf: conf, transport: newTransport(conf.ServerTLS)} }
 
-// isAgentLocal reports whether every agent serves this path itself.
-func isAgentLocal(path string) bool {
+// IsAgentLocal reports whether every agent serves this path itself.
+func IsAgentLocal(path string) bool {
 	return strings.HasPrefix(path, "/v1/agent/") || path == "/v1/metrics" || path == "/v1/openapi.json" || !strings.HasPrefix(path, "/v1/")
 }
 
@@ -86,7 +86,7 @@ func isAgentLocal(path string) bool {
 // which are the same on all servers.
 func (p *Proxy) servesLocally(r *http.Request) bool {
 	path, server := r.URL.Path, p.conf.Server
-	return isAgentLocal(path) || p.conf.Regions != nil && listsRegions(path) ||
+	return IsAgentLocal(path) || p.conf.Regions != nil && listsRegions(path) ||
 		server != nil && (server.IsLeader() || path == "/v1/events" || listsRegions(path) || r.URL.Query().Get("stale") == "true")
 }
 

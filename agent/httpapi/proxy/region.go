@@ -38,7 +38,7 @@ const (
 	RouteToHome = "home"   // another region considers this one the home of the run: the request is not forwarded again
 )
 
-// NoEndpointError returns the error for a request that matches no endpoint. Commands of 0.2.0 match the wording of its message.
+// NoEndpointError returns the error for a request that matches no endpoint.
 func NoEndpointError(r *http.Request, hint string) error {
 	return sheaf.NotFound.New(sheaf.MsgUnknownRoute + r.Method + " " + r.URL.Path).WithHint(hint)
 }
@@ -90,10 +90,6 @@ func (p *Proxy) serveRegion(w http.ResponseWriter, r *http.Request, region strin
 		// The other region would redirect to a clean path, which is a path of this region.
 		return sheaf.NotFound.Errorf("region %q has nothing at %s", region, endpoint.Path).WithField("path").
 			WithHint("write /v1/region/NAME/ and the rest of an endpoint's path, for example /v1/region/eu/jobs")
-	case local && isAgentLocal(endpoint.Path) && r.Header.Get(HeaderForwardedBy) != "":
-		// An agent of 0.1.0 forwarded a request that concerns itself. Respond as it would on its own, so that the caller retries
-		// at the path without a region.
-		return NoEndpointError(r, "the agent is of an earlier version: send the request to "+endpoint.Path)
 	case local:
 		if stripped.Header.Get(HeaderRoute) == "" {
 			stripped.Header.Set(HeaderRoute, routeByName)

@@ -117,7 +117,7 @@ func (s *Settings) HomeClient(ctx context.Context, job *sheaf.Job) (*api.Client,
 	}
 	if job.Region != "" {
 		names, err := local.Regions(ctx)
-		if err != nil && sheaf.ClassOf(err) != sheaf.NotFound {
+		if err != nil {
 			return nil, err
 		}
 		if len(names) < 2 && !slices.Contains(names, job.Region) { // without a federation, jobs run in the agent's region
@@ -127,8 +127,8 @@ func (s *Settings) HomeClient(ctx context.Context, job *sheaf.Job) (*api.Client,
 		return s.Client()
 	}
 	health, err := local.Health(ctx)
-	if err != nil || health.Region == "" { // 0.1.0 reports no region
-		return local, err
+	if err != nil {
+		return nil, err
 	}
 	return s.RegionClient(health.Region)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// These files describe the last submitted run. The first holds its ID, the others the ID and its region or namespace. They are
-// separate, because 0.1.0 and 0.2.0 read their files whole, and they repeat the ID, because those versions do not update all of them.
+// These files describe the last submitted run. The first holds its ID, the others the ID and its region or namespace. The
+// repeated ID shows whether they belong together: 0.1.0 and 0.2.0 have not updated all of them.
 const (
 	lastRunFile       = "last"
 	lastRegionFile    = "last-region"

@@ -53,7 +53,7 @@ func (d *Downloader) streamPartitions(ctx context.Context, s sheaf.RunSummary, p
 			rec.skip()
 		}
 		if err := <-streamErr; err != nil {
-			yield(result.Partition{}, d.withRetryHint(err, s))
+			yield(result.Partition{}, err)
 		}
 	}
 }

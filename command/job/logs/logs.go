@@ -288,10 +288,6 @@ func (r *Printer) printStream(p sheaf.Partition, log io.Reader) error {
 // selectAttempt sets p to the requested attempt instead of the latest.
 func (r *Printer) selectAttempt(ctx context.Context, p *sheaf.Partition, attempt uint32) error {
 	attempts, err := r.Client.Tries(ctx, r.Run, p.Index)
-	if sheaf.ClassOf(err) == sheaf.NotFound { // 0.1.0 reads the log on the node where the latest attempt ran
-		p.Attempt = attempt
-		return nil
-	}
 	if err != nil {
 		return err
 	}

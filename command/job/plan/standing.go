@@ -42,7 +42,7 @@ func (p *Planner) printSchedule(job *sheaf.Job, changes []string) {
 // none if they are the same, or if the cluster does not keep such a job.
 func standingChanges(ctx context.Context, client *api.Client, job *sheaf.Job) ([]string, error) {
 	stored, err := client.Standing(ctx, job.Namespace, job.Name)
-	if sheaf.ClassOf(err) == sheaf.NotFound { // also from 0.1.0, which has no standing jobs
+	if sheaf.ClassOf(err) == sheaf.NotFound {
 		return nil, nil
 	}
 	if err != nil || stored.Job == nil {

@@ -99,11 +99,7 @@ func (q query) fetch(ctx context.Context, c *api.Client) snapshot {
 	s := snapshot{query: q}
 	switch q.screen {
 	case runsScreen:
-		s.err = s.fetchRuns(ctx, c, "search", "active_first")
-		e, ok := errors.AsType[*sheaf.Error](s.err)
-		if ok && (e.Field == "search" || e.Field == "active_first") {
-			s.err = s.fetchRuns(ctx, c, "prefix", "newest") // a leader of version 0.2.0 knows only these parameters
-		}
+		s.err = s.fetchRuns(ctx, c)
 	case nodesScreen:
 		s.nodes, s.nodesMeta, s.err = c.Nodes(ctx, troubledFirst(pageSize, q.page))
 		s.next = s.nodesMeta.NextToken
@@ -120,7 +116,7 @@ func troubledFirst(n int, page string) api.Read {
 	return api.Read{Params: url.Values{"troubled_first": {"true"}, "per_page": {strconv.Itoa(n)}, "next_token": {page}}}
 }
 
-func (s *snapshot) fetchRuns(ctx context.Context, c *api.Client, searchParam, orderParam string) (err error) {
+func (s *snapshot) fetchRuns(ctx context.Context, c *api.Client) (err error) {
 	if s.totals, _, err = c.RunTotals(ctx, api.Read{}); err != nil {
 		return err
 	}
@@ -129,7 +125,7 @@ func (s *snapshot) fetchRuns(ctx context.Context, c *api.Client, searchParam, or
 		params.Set("status", s.query.status)
 	}
 	if sheaf.CheckName("", s.query.search) == nil {
-		params.Set(searchParam, s.query.search)
+		params.Set("search", s.query.search)
 	} else if s.query.search != "" {
 		params.Set("filter", s.query.search)
 	}
@@ -139,7 +135,7 @@ func (s *snapshot) fetchRuns(ctx context.Context, c *api.Client, searchParam, or
 			return err
 		}
 	}
-	params.Set(orderParam, "true")
+	params.Set("active_first", "true")
 	params.Set("per_page", strconv.Itoa(pageSize))
 	params.Set("next_token", s.query.page)
 	var m api.Meta

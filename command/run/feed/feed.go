@@ -21,7 +21,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/resume/uptodate"
@@ -43,7 +42,7 @@ func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *s
 	calls *CallLog) error {
 	output.IgnoreSIGPIPE()
 	ctx, cancel := context.WithCancelCause(parent)
-	f := &feed{ui: ui, req: req, software: tools, executor: t, invocation: localexec.FeedPrefix + rand.Text(), calls: calls,
+	f := &feed{ui: ui, req: req, software: tools, executor: t, invocation: rand.Text(), calls: calls,
 		events: &sender{encoder: json.NewEncoder(ui.Stdout)}}
 	var running sync.WaitGroup
 	defer running.Wait()

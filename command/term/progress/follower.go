@@ -123,19 +123,12 @@ func (f *Follower) Follow(parent context.Context) error {
 	if f.Live && !f.Unordered {
 		live.Go(func() { f.runLive(liveCtx, cancel) })
 	}
-	delivered := false
-	add := func(e api.Ended) error {
-		delivered = true
-		return f.add(ctx, e)
-	}
+	add := func(e api.Ended) error { return f.add(ctx, e) }
 	var err error
 	if f.Prefetch == nil && f.Spool == nil {
 		err = f.ended(ctx, add)
 	} else {
 		err = f.stream(ctx, add)
-	}
-	if sheaf.ClassOf(err) == sheaf.NotFound && !delivered { // the agent may be too old for the stream
-		err = pollEnded(ctx, f.Client, f.Run, add)
 	}
 	endLive()
 	live.Wait()

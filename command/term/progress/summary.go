@@ -239,15 +239,11 @@ func exampleFailure(groups []sheaf.ErrorGroup) int {
 // FetchLogGaps adds to a summary how many bytes are missing from the partitions' logs, and their usage.
 func FetchLogGaps(ctx context.Context, c *api.Client, s *sheaf.RunSummary) {
 	withGaps, _, err := c.Summary(ctx, string(s.ID), api.Read{Params: url.Values{"gaps": {"true"}}})
-	switch {
-	case sheaf.ClassOf(err) == sheaf.Invalid: // 0.1.0 rejects the parameter
-	case err != nil:
+	if err != nil {
 		s.GapsUnknown = err.Error()
-	default:
-		s.Gaps, s.GapsUnknown = withGaps.Gaps, withGaps.GapsUnknown
-		s.LeftFiles = withGaps.LeftFiles
-		s.Usage = withGaps.Usage
+		return
 	}
+	s.Gaps, s.GapsUnknown, s.LeftFiles, s.Usage = withGaps.Gaps, withGaps.GapsUnknown, withGaps.LeftFiles, withGaps.Usage
 }
 
 // PrintLogGaps warns about truncated logs.

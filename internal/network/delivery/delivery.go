@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Meta is the key in a job's meta that has its [Delivery] as JSON. Earlier versions ignore it, and keep all outputs.
+// Meta is the key in a job's meta that has its [Delivery] as JSON.
 const Meta = "sheaf.delivery"
 
 // Delivery says that a command fetches the outputs of a run as its partitions end, and reports each one. With a URL, nodes may

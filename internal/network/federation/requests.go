@@ -26,7 +26,7 @@ const (
 	// regionPaths is the beginning of the paths that lead to other regions, followed by a region's name.
 	regionPaths = "/v1/region/"
 
-	// retryHint marks a request that was not sent. Commands of 0.1.0 and 0.2.0 retry on exactly these words.
+	// retryHint marks a request that was not sent.
 	retryHint = sheaf.HintTryAgain
 
 	headerTimeout  = 10 * time.Second

@@ -14,7 +14,6 @@ import (
 const maxRejoinBackoff = 10 * time.Minute
 
 // The first byte of the state that two agents exchange when one joins at the other. The name of its sender follows.
-// Agents of 0.1.0 send no such state, and ignore it.
 const (
 	stateResponder = 'a' // the sender has been joined
 	stateJoiner    = 'j' // the sender joins, or has been joined while it joins elsewhere

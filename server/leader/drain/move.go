@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/delivery"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/control"
@@ -92,7 +91,7 @@ func (d *Drainer) startMoves(snap *state.Snapshot, n *state.Node) (next time.Dur
 		if busy[target.ID] {
 			continue
 		}
-		fetch := d.nextBatch(snap, n, target, inFlight)
+		fetch := d.nextBatch(snap, n, inFlight)
 		if fetch == nil {
 			return next, moving
 		}
@@ -109,8 +108,8 @@ func (d *Drainer) startMoves(snap *state.Snapshot, n *state.Node) (next time.Dur
 	return next, moving
 }
 
-// nextBatch returns the next outputs to copy from a node to a target, or nil, and adds them to inFlight.
-func (d *Drainer) nextBatch(snap *state.Snapshot, n, target *state.Node, inFlight map[outputKey]bool) *wire.Fetch {
+// nextBatch returns the next outputs to copy from a node, or nil, and adds them to inFlight.
+func (d *Drainer) nextBatch(snap *state.Snapshot, n *state.Node, inFlight map[outputKey]bool) *wire.Fetch {
 	for r := range snap.Runs() {
 		fetch := &wire.Fetch{Outputs: &wire.Executions{Run: string(r.ID), Generation: r.Generation}, Bucket: delivery.Bucket(r.Job)}
 		if key := (outputKey{r.ID, mergedManifest}); r.Result.Sealed && r.Result.Node == n.Number && !inFlight[key] {
@@ -144,7 +143,7 @@ func (d *Drainer) nextBatch(snap *state.Snapshot, n, target *state.Node, inFligh
 				}
 			}
 		}
-		if r.Carryovers > 0 && len(fetch.Digest) == 0 && level.ForNode(target.Attributes) >= level.Pools {
+		if r.Carryovers > 0 && len(fetch.Digest) == 0 {
 			copied := d.nodes[n.ID].checkpoints
 			for c := range snap.Carryovers(r.ID) {
 				key, saved := outputKey{r.ID, int(c.Partition)}, c.Checkpoint

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -25,7 +24,7 @@ func (m *Monitor) Ended(ctx context.Context, n *state.Node, ended sheaf.EndedLau
 	if err := m.declareLost(ctx, n.ID); err != nil {
 		return err
 	}
-	if !ended.IsOOMKilled || m.Snapshot().Level() < level.Pods {
+	if !ended.IsOOMKilled {
 		return nil
 	}
 	_, err := m.Propose(ctx, &fsm.NodeOutOfMemory{Node: string(n.ID)})

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
@@ -55,9 +54,9 @@ func (e *Evaluator) DryRun(job *sheaf.Job) scheduler.Explanation {
 	return first
 }
 
-// FindReader returns a node that can read all inputs of a job and supports a level. If the nodes that are up may not read them, the
+// FindReader returns a node that can read all inputs of a job. If the nodes that are up may not read them, the
 // configuration denies the job its inputs. For a directory that is not shared, it prefers a node that can also run the job.
-func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, error) {
+func (e *Evaluator) FindReader(job *sheaf.Job) (sheaf.NodeID, error) {
 	local := *job
 	local.Multiregion = nil
 	rejected := map[sheaf.NodeID]string{}
@@ -72,7 +71,7 @@ func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, erro
 	var denied, unreachable string
 	var fallback sheaf.NodeID
 	for n := range e.Snapshot().Nodes() {
-		if n.Status != sheaf.NodeReady || n.Transient != nil || level.ForNode(n.Attributes) < required {
+		if n.Status != sheaf.NodeReady || n.Transient != nil {
 			continue
 		}
 		if reason, ok := rejected[n.ID]; ok {

@@ -17,7 +17,7 @@ import (
 func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state.Run, nowMs int64) []scheduler.Node {
 	var nodes []scheduler.Node
 	index := map[uint32]int{} // into nodes, by node number
-	required := clientLevel(snap, job, r)
+	required, _ := level.ForJob(job)
 	for n := range snap.Nodes() {
 		index[n.Number] = len(nodes)
 		probe := e.Prober.Status(&n.Node)
@@ -96,30 +96,11 @@ func (e *Evaluator) CannotServe(id sheaf.NodeID) bool {
 // Holders returns the nodes to which transient clients may push results, by ID.
 func (e *Evaluator) Holders(snap *state.Snapshot) (holders []*state.Node) {
 	for n := range snap.Nodes() {
-		if n.CanHold() && n.Placeable() && level.ForNode(n.Attributes) >= level.Pools && !e.CannotServe(n.ID) &&
-			e.Tracker.Rejection(n.ID) == "" {
+		if n.CanHold() && n.Placeable() && !e.CannotServe(n.ID) && e.Tracker.Rejection(n.ID) == "" {
 			holders = append(holders, n)
 		}
 	}
 	return holders
-}
-
-// clientLevel returns the level that a client must support to work on r, a run of job. r is nil for a job that has no run. Clients of
-// 0.1.0 do not find outputs in other regions, and would number the partitions and attempts of such runs incorrectly.
-func clientLevel(snap *state.Snapshot, job *sheaf.Job, r *state.Run) int {
-	if r != nil && r.Share != nil && level.SharesFeature(job) != "" {
-		return level.Shares
-	}
-	if required, _ := level.ForJob(job); required > level.First {
-		return required
-	}
-	if r != nil && (r.Spread != nil || r.Share != nil || slices.ContainsFunc(r.Reads, func(id sheaf.RunID) bool {
-		input := snap.Run(id)
-		return input != nil && input.Spread != nil
-	})) {
-		return level.Regions
-	}
-	return level.First
 }
 
 // inputOrigins lists the origins of a job's inputs, without duplicates.

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/leader/demand"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
@@ -162,10 +161,7 @@ func (e *Evaluator) Pools(visible func(namespace string) bool) []sheaf.PoolStatu
 
 func (e *Evaluator) poolStatus(snap *state.Snapshot, p *state.Pool, d *demand.Pool) sheaf.PoolStatus {
 	s := sheaf.PoolStatus{Pool: p.Pool, Version: p.Modified, Group: launchGroup(snap.Cluster().ID, p.Name), Needed: d.Needed,
-		Desired: min(d.Needed, p.Max), Nodes: []sheaf.PoolMember{}, Shapes: d.Shapes()}
-	if snap.Level() >= level.Pods {
-		s.Revision = p.Fingerprint()
-	}
+		Desired: min(d.Needed, p.Max), Nodes: []sheaf.PoolMember{}, Shapes: d.Shapes(), Revision: p.Fingerprint()}
 	for n := range snap.Nodes() {
 		if n.Transient != nil && n.Transient.Pool == p.Name && n.Status == sheaf.NodeReady && n.Joined {
 			s.Nodes = append(s.Nodes, sheaf.PoolMember{Name: n.Name, Launch: n.Attributes[sheaf.LaunchAttribute],

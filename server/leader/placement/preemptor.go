@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server/control"
@@ -168,8 +167,7 @@ func (p *Preemptor) describe(snap *state.Snapshot, r *state.Run) *quota.Run {
 		}
 		slots := scheduler.ReservableSlots(req)
 		maps.DeleteFunc(slots, func(id sheaf.NodeID, _ int) bool {
-			n := snap.Node(id)
-			return n == nil || level.ForNode(n.Attributes) < level.Teams || !p.hub.Connected(id) || r.Paused() ||
+			return snap.Node(id) == nil || !p.hub.Connected(id) || r.Paused() ||
 				x.Queued[id] == 0 && (x.Reduce || r.Nodes != nil) // such work cannot move
 		})
 		return slots

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/dispatch"
@@ -205,9 +204,6 @@ func (c *Controller) Retry(ctx context.Context, retry *fsm.RetryRun) (fsm.Reply,
 		if _, err := c.invalidateRemote(ctx, snap, r, 0); err != nil {
 			return fsm.Reply{}, err
 		}
-		if err := c.recordLostManifest(ctx, id); err != nil {
-			return fsm.Reply{}, err
-		}
 		snap = c.Snapshot()
 		if remote && !r.Status.Terminal() && snap.CountUnreachable(r) == 0 {
 			return fsm.Reply{Index: snap.Index()}, nil // they are pending already
@@ -234,22 +230,4 @@ func (c *Controller) endGrace(ctx context.Context, snap *state.Snapshot, r *stat
 		return fsm.Reply{}, err
 	}
 	return fsm.Reply{Index: c.Snapshot().Index()}, nil
-}
-
-// recordLostManifest prepares a retry of lost outputs for a run whose merged manifest is on a node that is gone. Below [level.Recovery]
-// a retry counts only outputs, and would find nothing lost if other nodes store all of them.
-func (c *Controller) recordLostManifest(ctx context.Context, id sheaf.RunID) error {
-	snap := c.Snapshot()
-	r := snap.Run(id)
-	if r == nil || r.Partitions == nil || !r.Result.Sealed || snap.CountUnreachable(r) > 0 || snap.Level() >= level.Recovery {
-		return nil
-	}
-	var node sheaf.NodeID
-	if n := snap.NodeByNumber(r.Result.Node); n != nil {
-		if n.Status == sheaf.NodeReady {
-			return nil
-		}
-		node = n.ID
-	}
-	return c.recordLoss(ctx, node, manifestProxy(r), "the merged manifest lies on a node that is gone")
 }

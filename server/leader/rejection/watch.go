@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -40,7 +39,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 
 // findVerdict returns the command that fails a run, or nil.
 func (j *Judge) findVerdict(snap *state.Snapshot, r *state.Run) *fsm.NodePrepareFailed {
-	if len(r.Prepare) == 0 || snap.Level() < level.Images || r.IsPinned() || r.Stopping() || r.Nodes != nil || r.Spread != nil ||
+	if len(r.Prepare) == 0 || r.IsPinned() || r.Stopping() || r.Nodes != nil || r.Spread != nil ||
 		r.CurrentTask().Artifact() == "" || len(holders(snap, r)) > 0 {
 		return nil
 	}

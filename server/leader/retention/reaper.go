@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server/control"
@@ -226,7 +225,7 @@ func (r *Reaper) deleteRuns(ctx context.Context, runs []sheaf.RunID, reason stri
 // it reused, and those the runs before them. It reports whether more runs can be deleted now.
 func (r *Reaper) releaseExpired(ctx context.Context) (bool, error) {
 	snap := r.Snapshot()
-	if !r.mayRelease || snap.Level() < level.Recovery {
+	if !r.mayRelease {
 		return false, nil
 	}
 	runs := snap.Releasable(r.pinAwaited(r.history.pinnedRuns()))

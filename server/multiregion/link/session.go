@@ -59,9 +59,6 @@ type session struct {
 // serve registers with a region and takes part in its runs until the session ends.
 func (l *Links) serve(ctx context.Context, region string) error {
 	snap := l.Store.Snapshot()
-	if snap.Level() < level.Regions {
-		return fmt.Errorf("the log is at level %d", snap.Level())
-	}
 	conn, err := l.Federation.Connect(region)
 	if err != nil {
 		return err
@@ -221,12 +218,14 @@ func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec)
 	if spec.SplitAttempt > 0 {
 		origin.Partitions, origin.Manifest = spec.Partitions, spec.ManifestDigest
 	}
-	spec.JobJson = state.JobJSONAt(s.Store.Snapshot().Level(), spec.JobJson)
 	s.mu.Lock()
 	c := s.ledger.Open(spec, origin)
 	s.mu.Unlock()
 	var logErr error
 	rejection := s.admit(home.Region, sheaf.RunID(spec.Run), sheaf.RunID(spec.Run), spec.JobJson, func() error {
+		if err := level.CheckFloor("region "+home.Region, spec.Level); err != nil {
+			return err
+		}
 		reply, err := s.Log.Apply(ctx, c)
 		// These classes are rejections before the command was logged, for example because the level is too low.
 		if class := sheaf.ClassOf(err); class != sheaf.Conflict && class != sheaf.TooLarge {

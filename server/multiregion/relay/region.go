@@ -173,7 +173,6 @@ func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wi
 	if err != nil {
 		return nil, err
 	}
-	// Homes up to 0.2.0 keep the first of those with the same number.
 	slices.SortFunc(ended, func(a, b endedAttempt) int { return cmp.Compare(b.try.Attempt, a.try.Attempt) })
 	reply, previous := &wire.ReadTriesReply{}, uint32(0)
 	for _, x := range ended {

@@ -146,7 +146,7 @@ func (s *session) pump() {
 		r := snap.Run(sheaf.RunID(e.Run))
 		if s.specs[r.ID] != r.Generation {
 			s.specs[r.ID], s.stored[r.ID] = r.Generation, true
-			spec := &wire.RunSpec{Run: e.Run, Generation: r.Generation, JobJson: state.EncodeJob(r.SharedJob(s.worker.name, true))}
+			spec := &wire.RunSpec{Run: e.Run, Generation: r.Generation, JobJson: state.EncodeJob(r.SharedJob(s.worker.name))}
 			ref := &fsm.Share{Home: s.home.name, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), Created: r.Created}
 			if r.Job.Split != nil {
 				root := r.SharedRoot(s.worker.name)

@@ -28,7 +28,7 @@ func (p *planner) candidates(last Cursor) ([]*state.Slice, Cursor) {
 		related, found = appendNew(related, join.above...), append(found, join.newest())
 	}
 	for _, job := range related {
-		if !job.isStored() {
+		if !job.stands() {
 			return n.allSlices(), Cursor{}
 		}
 		next.versions += job.standing.Version

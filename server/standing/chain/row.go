@@ -158,7 +158,7 @@ func (r *row) hasReadNewer(up *node, result *state.SliceRun, isFresh bool) bool 
 	case read.IsForgotten(): // it is the newer one if this result already existed when the slice ran
 		return !isFresh && result.Created < r.Last.Created
 	}
-	return !up.isStored() && read.Key == result.Key && read.Created > result.Created
+	return !up.stands() && read.Key == result.Key && read.Created > result.Created
 }
 
 // isDeletedBranch reports whether a run belongs to a follower that was deleted. Its result would agree with any other.

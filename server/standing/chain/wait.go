@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -128,7 +127,7 @@ func (n *node) obstacle() string {
 // onlyBeginsSlices reports whether the job has no trigger, and another run of a slice would give the same result: it reads nothing that
 // could be of a later day by now. Such a job often does no more than give each day its slice.
 func (n *node) onlyBeginsSlices() bool {
-	if !n.stands() || n.standing.Paused || n.spec().Trigger != nil || n.hasOneAttempt() || !n.isStored() || !n.hasValues() {
+	if !n.stands() || n.standing.Paused || n.spec().Trigger != nil || n.hasOneAttempt() || !n.hasValues() {
 		return false
 	}
 	if n.spec().Publish != nil { // a task may read today's data by itself, and must not replace what was published for that day
@@ -175,7 +174,7 @@ func (p *planner) need(x read, w *Wait) {
 	case w.Slice != nil && slices.Contains(p.corrected, w.Slice.Key) && s.Last.Run == x.Run && s.Last.Succeeded() && up.onlyBeginsSlices():
 		p.plan.Restarts, obstacle = appendNew(p.plan.Restarts, Remake{up.name, x.Key}), ""
 	case obstacle != "":
-	case !isRepeatable || p.Level() < level.Chains:
+	case !isRepeatable:
 		obstacle = "a run is repeated only once, and not if its start has set parameters"
 	case slices.Contains(up.above, p.job):
 		obstacle = "it is itself needed to make it again"

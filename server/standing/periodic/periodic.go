@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/cron"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -69,7 +68,7 @@ func Due(
 		if c.Skip != "" {
 			c.Skip += "; "
 		}
-		c.Skip, c.Failed = c.Skip+err.Error(), snap.Level() >= level.Recovery
+		c.Skip, c.Failed = c.Skip+err.Error(), true
 		return c, nil
 	}
 	c.JobJson, err = json.Marshal(run)

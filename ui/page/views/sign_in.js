@@ -64,7 +64,7 @@ export async function view({ root, query, signal }) {
   }
 
   /** @type {{ name: string, device: boolean }[]} */
-  const all = await read('/acl/providers', {}, signal).then((reply) => reply.data, () => []); // an older region has none
+  const all = await read('/acl/providers', {}, signal).then((reply) => reply.data, () => []);
   if (signal.aborted) return;
   const buttons = all.filter((p) => p.device).map(({ name }) =>
     h('button', { type: 'button', class: 'main', onclick: () => enter((s) => awaitApproval(name, status, s), status) }, 'Continue with ', name));

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/flagjob"
@@ -14,7 +13,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -25,7 +23,6 @@ type capacity struct {
 	slots  int             // tasks at a time
 
 	hasSeveralNodes bool // that are ready, and have the driver
-	canSkipHidden   bool // see [sheaf.Split.SkipHidden]
 }
 
 // findCapacity returns an error if no node can run a task.
@@ -45,8 +42,6 @@ func findCapacity(ctx context.Context, ui *output.UI, client *api.Client, req *r
 	c.driver = chooseDriver(req, ready)
 	present, templates = withDriver(present, c.driver), withDriver(templates, c.driver)
 	c.hasSeveralNodes = len(present) > 1
-	c.canSkipHidden = !req.On.Standing || slices.ContainsFunc(req.Args, func(arg string) bool { return strings.Contains(arg, "**") }) &&
-		hasLevel(ctx, client, present, level.Hidden)
 	if isDenied && c.driver == request.Apptainer && !req.Remote.SharedFS {
 		ui.Warnf("-image uses Apptainer, because your token cannot see which runtime the nodes have\nfor containerd, it needs read-nodes")
 	}
@@ -64,21 +59,9 @@ func findCapacity(ctx context.Context, ui *output.UI, client *api.Client, req *r
 	return c, err
 }
 
-// hasLevel reports whether a cluster is known to support a level. A token may show only its nodes, which are upgraded after the servers.
-func hasLevel(ctx context.Context, client *api.Client, nodes []sheaf.Node, required int) bool {
-	if slices.ContainsFunc(nodes, func(n sheaf.Node) bool { return level.ForNode(n.Attributes) < required }) {
-		return false
-	}
-	levels, err := client.Levels(ctx)
-	if err != nil {
-		return len(nodes) > 0
-	}
-	return levels.Level >= required
-}
-
 // poolNodes returns the template of each pool, which counts also while the pool is at zero.
 func poolNodes(ctx context.Context, client *api.Client) (nodes []sheaf.Node) {
-	pools, _ := client.Pools(ctx) // older servers have none
+	pools, _ := client.Pools(ctx) // the token may not read them
 	for _, p := range pools {
 		nodes = append(nodes, *p.WithDefaults().Template())
 	}

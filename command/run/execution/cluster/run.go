@@ -92,9 +92,6 @@ func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s execution.
 			flagjob.AddTaskEnv(&job.Task, env)
 		}
 		configure(job)
-		if job.Split != nil && !e.capacity.canSkipHidden {
-			job.Split.SkipHidden = false
-		}
 		if e.capacity.hasSeveralNodes && r.in.Work.Command.HasFixedProgram() {
 			workload.SetMeta(job, localexec.SameProgramMeta, "true")
 		}

@@ -102,7 +102,7 @@ func (r *reporter) send(ctx context.Context, list *[]int, to string) bool {
 		if class := sheaf.ClassOf(err); err != nil && (class == sheaf.Unavailable || class == sheaf.NotLeader || ctx.Err() != nil) {
 			return false
 		}
-		r.mu.Lock() // after any other error, the cluster is of an earlier version
+		r.mu.Lock() // repeating would not cure any other error
 		*list = (*list)[len(batch):]
 		r.mu.Unlock()
 	}

@@ -1,7 +1,7 @@
 //go:build apptainer
 
 // These tests need Apptainer in PATH; `make pool-test` installs it.
-package apptainer_test
+package containerexec_test
 
 import (
 	"encoding/json"
@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,8 +26,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
 	"github.com/sheaf-run/agent/drivers"
-	"github.com/sheaf-run/agent/drivers/apptainer"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/drivers/containerexec"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/drivertest"
 	"github.com/sheaf-run/agent/sheaf"
@@ -39,13 +38,6 @@ const (
 	// programVariable is the path of the suite's program if it is already built.
 	programVariable = "SHEAF_TEST_PROGRAM"
 )
-
-func TestMain(m *testing.M) {
-	if slices.Equal(os.Args[1:], []string{"plugin", apptainer.InitName}) {
-		os.Exit(apptainer.InitMain())
-	}
-	drivertest.Main(m, apptainer.Name, func() drivers.Driver { return apptainer.New() })
-}
 
 // unprivileged reports whether the test runs without root. Otherwise it runs the test again as another user.
 func unprivileged(t *testing.T) bool {
@@ -98,7 +90,7 @@ func TestConformance(t *testing.T) {
 	image := "docker-archive:" + containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/suite:1",
 		Files: map[string][]byte{"bin/program": program}, Entrypoint: []string{"program"}})
 	drivertest.Run(t, drivertest.Subject{
-		New:    func(t *testing.T) drivers.Driver { return drivertest.Hosted(t, apptainer.Name) },
+		New:    func(t *testing.T) drivers.Driver { return drivertest.Hosted(t, containerexec.Name) },
 		Config: func(t *testing.T, args ...string) []byte { return config(t, image, args...) },
 		Bad: map[string][]byte{
 			"no image":             []byte(`{"args":["x"]}`),
@@ -118,7 +110,7 @@ func TestHostStaysOutside(t *testing.T) {
 	if !unprivileged(t) {
 		return
 	}
-	d, state := drivertest.Hosted(t, apptainer.Name, "APPTAINERENV_LEAK=1"), t.TempDir()
+	d, state := drivertest.Hosted(t, containerexec.Name, "APPTAINERENV_LEAK=1"), t.TempDir()
 	image := "docker-archive:" + containerdtest.DockerArchive(t, containerdtest.Busybox(t))
 	if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: state}); err != nil {
 		t.Fatal(err)
@@ -194,7 +186,7 @@ func TestImageIsFetchedOncePerDigest(t *testing.T) {
 	}
 	state := t.TempDir()
 	prepare := func(tag, secret, pinned string) (*driverpb.PrepareResponse, error) {
-		d := apptainer.New() // as in the next local run
+		d := containerexec.New() // as in the next local run
 		resp, err := d.Prepare(t.Context(), &driverpb.PrepareRequest{ConfigJson: config(t, repository+tag), StateDir: state,
 			RegistryCredentials: []byte(secret), PinnedDigest: pinned, ReportsWarning: true})
 		_ = d.Release(t.Context(), resp.GetHandle())
