@@ -40,11 +40,10 @@ func (c *cluster) putFollower(name, filter string, inputs ...string) {
 func (c *cluster) waitChain(name, want string) map[string]int {
 	c.T.Helper()
 	harness.WaitFor(c.T, name+" prints "+want, func() bool {
-		leader := c.Leader()
-		if !strings.Contains(leader.Run("job", "logs", name).Stdout, want) {
+		if !strings.Contains(c.cli().Run("job", "logs", name).Stdout, want) {
 			return false
 		}
-		jobs, _, err := leader.API.AllStanding(c.T.Context(), "", api.Read{})
+		jobs, _, err := c.Leader().API.AllStanding(c.T.Context(), "", api.Read{})
 		return err == nil && !slices.ContainsFunc(jobs, func(x sheaf.Standing) bool {
 			return x.Watch == nil || x.Watch.Looked == nil || len(x.Unread) > 0 || x.Run != nil && !x.Run.Status.Terminal()
 		})
@@ -56,12 +55,12 @@ func (c *cluster) waitChain(name, want string) map[string]int {
 	return counts
 }
 
-// TestChainsContinue: through a rolling upgrade, a healthy chain starts one run of each job for each change, and no other. A chain whose
+// TestChainsContinue: through an upgrade, a healthy chain starts one run of each job for each change, and no other. A chain whose
 // lookup table is deleted stops in 0.6.0, and starts again after the upgrade. Later releases repeat the table's run, so that chain is
 // healthy too.
 func TestChainsContinue(t *testing.T) {
 	eachReleaseSince(t, level.Hidden, func(t *testing.T, from *release) {
-		c := startCluster(t, from, 3, 1)
+		c := startCluster(t, from, 1, 1)
 		put := func(dir, content string) {
 			harness.WriteFile(t, filepath.Join(c.Shared, "next"), content)
 			path := filepath.Join(c.Shared, dir)
@@ -87,7 +86,7 @@ func TestChainsContinue(t *testing.T) {
 		c.waitChain("idle", "q")
 		for _, r := range c.Runs() { // as retention does after a week
 			if r.Name == "rates" || r.Name == "expired" || r.Name == "idle" {
-				c.Leader().MustRun("job", "delete", string(r.ID))
+				c.cli().MustRun(t, "job", "delete", string(r.ID))
 			}
 		}
 		put("orders", "second")
@@ -106,28 +105,19 @@ func TestChainsContinue(t *testing.T) {
 			for _, name := range []string{"source", "upper", "size", "join"} {
 				want[name]++
 			}
-			if repeatsDeleted {
-				put("orders", text)
-				c.waitChain("priced", "rate"+text)
-				want["priced"]++
-			}
+			put("orders", text)
+			c.waitChain("priced", "rate"+text)
+			want["priced"]++
 			if got := c.waitChain("join", strings.ToUpper(text)+"1"); !maps.Equal(got, want) {
 				t.Fatalf("after the text %q: got the runs %v, want %v", text, got, want)
 			}
 		}
-		c.restart(c.Servers[0], harness.Binary)
-		c.transferLeadership(c.Servers[0])
-		change("c")
-		c.restart(c.Servers[1], harness.Binary)
-		c.transferLeadership(c.Servers[2]) // the release leads again
-		change("d")
-		c.restart(c.Servers[2], harness.Binary)
-		c.waitLevel(level.Newest)
+		c.stopAndUpgrade()
 		if !repeatsDeleted {
 			c.waitChain("priced", "ratesecond")
 			want["rates"], want["priced"] = 1, 2
 		}
-		c.restart(c.Clients[0], harness.Binary)
-		change("e")
+		change("c")
+		change("d")
 	})
 }

@@ -2,10 +2,12 @@ package upgrade
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/level"
 )
 
 // cluster is a cluster with TLS, encrypted gossip, ACLs and secrets.
@@ -27,7 +29,7 @@ func startCluster(t *testing.T, from *release, servers, clients int) *cluster {
 	c := newCluster(t, from, harness.ClusterConfig{Servers: servers, Clients: clients, Binary: from.agent})
 	c.Start()
 	c.waitHealthy()
-	if from.level > 0 {
+	if from.level > level.First { // 0.1.0 does not report a level
 		c.waitLevel(from.level)
 	}
 	return c
@@ -48,6 +50,23 @@ func (c *cluster) restart(a *harness.Agent, binary string) {
 	a.Binary = binary
 	a.Start()
 	c.waitHealthy()
+}
+
+// stopAndUpgrade stops all agents, and starts them with this version: the upgrade that works from every release.
+func (c *cluster) stopAndUpgrade() {
+	c.T.Helper()
+	for _, a := range slices.Concat(c.Clients, c.Servers) {
+		a.Stop()
+		a.Binary = harness.Binary
+	}
+	c.Start()
+	c.waitHealthy()
+	c.waitLevel(level.Newest)
+}
+
+// cli returns the command line of the version that the first server runs.
+func (c *cluster) cli() harness.Command {
+	return harness.Command{Binary: c.Servers[0].Binary, Env: c.Servers[0].Env()}
 }
 
 // waitHealthy waits until autopilot considers all servers healthy, and all clients are ready.
@@ -95,13 +114,18 @@ func (c *cluster) findServer(match func(api.Server) bool) *harness.Agent {
 func (c *cluster) transferLeadership(next *harness.Agent) {
 	c.T.Helper()
 	harness.WaitFor(c.T, next.Name+" leads", func() bool {
-		id := ""
-		if c.findServer(func(s api.Server) bool { id = s.ID; return s.Name == next.Name && s.Leader }) != nil {
+		if c.findServer(func(s api.Server) bool { return s.Name == next.Name && s.Leader }) != nil {
 			return true
 		}
-		if c.findServer(func(s api.Server) bool { id = s.ID; return s.Name == next.Name }) != nil {
-			_, _ = harness.Probe(func(ctx context.Context) (any, error) { return nil, next.API.TransferLeadership(ctx, id) })
-		}
+		c.requestTransfer(next)
 		return false
 	})
+}
+
+// requestTransfer asks the leader once to hand over to a server. The request may fail, so callers wait for its effect.
+func (c *cluster) requestTransfer(next *harness.Agent) {
+	id := ""
+	if c.findServer(func(s api.Server) bool { id = s.ID; return s.Name == next.Name }) != nil {
+		_, _ = harness.Probe(func(ctx context.Context) (any, error) { return nil, next.API.TransferLeadership(ctx, id) })
+	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // digestChecker compares the states of all servers at every index at which they report them. It also checks that the log stays
-// at the release's level until it may rise.
+// at its level until it may rise.
 type digestChecker struct {
 	c       *cluster
 	mayRise atomic.Bool
@@ -25,8 +25,8 @@ type digestChecker struct {
 	compared int
 }
 
-// watchDigests compares states until the test ends.
-func watchDigests(t *testing.T, c *cluster) *digestChecker {
+// watchDigests compares states until the test ends. The log must not rise above maxLevel before mayRise is set.
+func watchDigests(t *testing.T, c *cluster, maxLevel int) *digestChecker {
 	d := &digestChecker{c: c, seen: map[uint64]map[string]string{}}
 	done := make(chan struct{})
 	var wg sync.WaitGroup
@@ -45,8 +45,7 @@ func watchDigests(t *testing.T, c *cluster) *digestChecker {
 				if st, err := harness.Probe(s.API.State); err == nil {
 					d.add(t, s.Name, st)
 				}
-				// 0.1.0 does not know levels
-				if l, err := harness.Probe(stale.Levels); err == nil && l.Level > c.from.level && !d.mayRise.Load() {
+				if l, err := harness.Probe(stale.Levels); err == nil && l.Level > maxLevel && !d.mayRise.Load() {
 					t.Errorf("%s is at level %d before all servers support it", s.Name, l.Level)
 					return
 				}

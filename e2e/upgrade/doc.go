@@ -1,15 +1,20 @@
-// Package upgrade tests that a cluster of each earlier release becomes one of this version server by server while it
-// works, and then joins a federation. The test builds the releases from the history of this repository.
+// Package upgrade tests the promises of an upgrade with real agents. It builds the releases from the history of this repository.
 //
-// The short form upgrades in one order: `make test-system` from the last release, and `make test-all` from each. The long form (`make
-// upgrade-test`, the flag -long) upgrades in every order that operators use.
+// What any release has stored opens in this version. For a cluster, the tests stop all agents, replace the binary and start them again.
+// They check runs, outputs, secrets, tokens, members, standing jobs and saved snapshots. For a user's machine, they continue from the local
+// state of 0.3.0 and later: the journals of `agent run`, the lists of -done, the records of -portable, the mirrors of -via, the outputs of
+// pipelines, and the results that Python has kept.
 //
-// It also tests that this version continues from the local state of 0.3.0 and later: the journals of `agent run`, the outputs of
-// pipelines, and the results that Python has kept. The short form runs at most one scenario for each kind of item and target, and the
-// long form all. Run that after a change to any of these formats: `go test ./e2e/upgrade -long -run 'Resumable|Pipelines'`.
+// Only the last release also works together with this version. Its cluster is upgraded one agent at a time while it works, and each agent
+// can go back until the level rises. Its clients, regions and commands work with those of this version, and it continues from the local
+// state that this version has written.
 //
-// Since 0.5.0, that state includes commands on buckets and the mirrors of -via. These releases must also continue from the journals of
-// this version. Since 0.6.0, it includes the records of -portable, and clusters have members. Since 0.7.0, it includes the
-// lists of -done, and clusters store what chains need: the lineages and parameters of results, and runs that repeat deleted ones.
-// Since 0.8.0, it includes the runs that `job run -local` reuses, and clusters store the slices of standing jobs.
+// A peer below [github.com/sheaf-run/agent/internal/level.Floor] is rejected with a message that names the level, and no work is lost.
+//
+// SHEAF_TEST_RELEASES selects the releases: "last", as in `make test-system`, or versions such as "0.5.0,0.7.0" in addition to the last.
+// Without it, as in `make test-all`, the tests use every release.
+//
+// The short form upgrades in one order, and runs at most one scenario of local state for each kind of item and target. The long form
+// (`make upgrade-test`, the flag -long) runs all orders and scenarios. After a change to a format of local state, run
+// `go test ./e2e/upgrade -long -run 'Resumable|Pipelines'`.
 package upgrade

@@ -96,7 +96,7 @@ var doneScenarios = map[string]func(*doneTest){
 }
 
 // TestDoneListsStayValid: this version reads the whole list that a release has written for -done, however its run has ended, and repeats
-// no finished item. Lists are committed and copied, so the release also reads the lines of this version.
+// no finished item. Lists are committed and copied, so the last release also reads the lines of this version.
 func TestDoneListsStayValid(t *testing.T) {
 	eachReleaseSince(t, level.Chains, func(t *testing.T, from *release) {
 		for _, kind := range doneKinds {
@@ -108,8 +108,10 @@ func TestDoneListsStayValid(t *testing.T) {
 					d.shell(d.add)
 					d.checkRun(d.tasks[3:])
 					d.checkTable()
-					d.install(from.agent)
-					d.checkRun(nil)
+					if from == lastRelease {
+						d.install(from.agent)
+						d.checkRun(nil)
+					}
 				})
 			}
 		}

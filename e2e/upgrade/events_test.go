@@ -55,14 +55,10 @@ func (w *workload) countEvents(a *harness.Agent, line api.EventLine) {
 	}
 }
 
-// committed returns how many commits of a run's partitions were announced. Servers up to 0.4.0 announce a reduce that a client reports
-// after its restart as the partition after the last one; that does not count. The caller holds w.mu.
-func (w *workload) committed(run string, kind int) (n int) {
+// committed returns how many commits of a run's partitions were announced. The caller holds w.mu.
+func (w *workload) committed(run string) (n int) {
 	for _, e := range w.commits[run] {
 		n += e.Count
-		if e.Partitions.Contains(kinds[kind].partitions) {
-			n--
-		}
 	}
 	return n
 }
@@ -78,12 +74,12 @@ func (w *workload) checkCommittedOnce() {
 	harness.WaitFor(w.t, "all events have arrived", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		return w.committed(last, 2) == kinds[2].partitions
+		return w.committed(last) == kinds[2].partitions
 	})
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, d := range w.done {
-		if n := w.committed(d.run, d.kind); n != kinds[d.kind].partitions {
+		if n := w.committed(d.run); n != kinds[d.kind].partitions {
 			w.t.Errorf("got %d commit events, want %d for %s: %+v", n, kinds[d.kind].partitions, d.run, w.commits[d.run])
 		}
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/rig/harness"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -25,7 +24,7 @@ const (
 )
 
 // joinFederation connects the upgraded cluster to another one while it works, and runs a job in both. old lists runs of
-// the earlier release.
+// the last release.
 func (u *rollingUpgrade) joinFederation(old []finishedRun) {
 	u.t.Helper()
 	start := time.Now()
@@ -63,7 +62,7 @@ func (u *rollingUpgrade) joinFederation(old []finishedRun) {
 	}
 }
 
-// checkForwarding checks that a client's agent gives access to the other region, also if it is of the earlier release.
+// checkForwarding checks that a client's agent gives access to the other region, also if it is of the last release.
 func (u *rollingUpgrade) checkForwarding(a *harness.Agent, remote *cluster) {
 	u.t.Helper()
 	nodes, err := harness.ReadNodes(a.NewClient(api.Config{Token: remote.Token, Region: remoteRegion}))
@@ -100,7 +99,7 @@ federation {
 	}
 }
 
-// checkOldResults checks that results of the earlier release can be read through the other region: one of each kind, or all in
+// checkOldResults checks that results of the last release can be read through the other region: one of each kind, or all in
 // the long form.
 func (u *rollingUpgrade) checkOldResults(remote *cluster, old []finishedRun) {
 	u.t.Helper()
@@ -115,7 +114,7 @@ func (u *rollingUpgrade) checkOldResults(remote *cluster, old []finishedRun) {
 		})
 	}
 	if len(seen) != len(kinds) {
-		u.t.Errorf("got finished runs of %d kinds from the earlier release, want %d", len(seen), len(kinds))
+		u.t.Errorf("got finished runs of %d kinds from the last release, want %d", len(seen), len(kinds))
 	}
 }
 
@@ -178,8 +177,7 @@ const readerJob = `job "again" {
   }
 }`
 
-// runInBoth runs a job over both regions, and another that reads its result. Clients of 0.1.0 get no work
-// of either.
+// runInBoth runs a job over both regions, and another that reads its result.
 func (u *rollingUpgrade) runInBoth(remote *cluster) {
 	u.t.Helper()
 	var want []string
@@ -210,7 +208,6 @@ func (u *rollingUpgrade) runInBoth(remote *cluster) {
 		if strings.HasPrefix(content, remoteRegion) != (node == remote.Servers[0].Name) {
 			u.t.Errorf("%s read %s, a file of another region", node, content)
 		}
-		u.checkSupportsRegions(node)
 		names = append(names, content)
 	}
 	slices.Sort(names)
@@ -229,20 +226,9 @@ func (u *rollingUpgrade) runInBoth(remote *cluster) {
 		if n != fmt.Sprint(2*filesPerRegion) {
 			u.t.Errorf("%s: got %q lines, want %d", node, n, 2*filesPerRegion)
 		}
-		u.checkSupportsRegions(node)
 	}
 	if len(lines) != 4 {
 		u.t.Errorf("got %q, want 4 lines", lines)
-	}
-}
-
-// checkSupportsRegions checks that a client is not of 0.1.0.
-func (u *rollingUpgrade) checkSupportsRegions(node string) {
-	u.t.Helper()
-	for _, a := range u.Clients {
-		if a.Name == node && a.Binary != harness.Binary && u.from.level < level.Regions {
-			u.t.Errorf("%s is of release 0.1.0, and got work of a run over two regions", node)
-		}
 	}
 }
 

@@ -183,23 +183,22 @@ func TestHistoriesStayResumable(t *testing.T) {
 	})
 }
 
-// TestJournalsAreResumableByReleases: login nodes share homes, so versions may take turns. A release continues from the journal of this
-// version without a warning, and this version then continues from the release's.
+// TestJournalsAreResumableByReleases: login nodes share homes, so versions may take turns. The last release continues from the journal of
+// this version without a warning, and this version then continues from the release's.
 func TestJournalsAreResumableByReleases(t *testing.T) {
-	eachReleaseSince(t, level.Listings, func(t *testing.T, r *release) {
-		for _, h := range histories {
-			t.Run(h.name, func(t *testing.T) {
-				t.Parallel()
-				p := newSuffixProject(t, r)
-				p.upgrade()
-				p.checkSteps(h.command, h.before...)
-				p.install(r.agent)
-				if stderr := p.checkSteps(h.command, h.resume); strings.Contains(stderr, "warning:") {
-					t.Fatalf("got stderr %q, want no warning", stderr)
-				}
-				p.upgrade()
-				p.checkSteps(h.command, h.changes[0])
-			})
-		}
-	})
+	t.Parallel()
+	for _, h := range histories {
+		t.Run(h.name, func(t *testing.T) {
+			t.Parallel()
+			p := newSuffixProject(t, lastRelease)
+			p.upgrade()
+			p.checkSteps(h.command, h.before...)
+			p.install(lastRelease.agent)
+			if stderr := p.checkSteps(h.command, h.resume); strings.Contains(stderr, "warning:") {
+				t.Fatalf("got stderr %q, want no warning", stderr)
+			}
+			p.upgrade()
+			p.checkSteps(h.command, h.changes[0])
+		})
+	}
 }

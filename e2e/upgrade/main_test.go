@@ -14,12 +14,12 @@ import (
 var currentReplay string
 
 func TestMain(m *testing.M) {
-	if os.Getenv(releasesVariable) == "last" {
-		releases = releases[len(releases)-1:]
+	var err error
+	if releases, err = selectReleases(os.Getenv(releasesVariable)); err != nil {
+		log.Fatal(err)
 	}
 	for _, r := range releases { // before the suite leaves the network, which a build may need
 		needs.RequireForPackage(needs.CheckRoot(), needs.CheckHistory(r.commit))
-		var err error
 		if r.agent, r.replay, err = r.build(); err != nil {
 			log.Fatal(err)
 		}

@@ -69,13 +69,17 @@ func (m *member) start(line string) {
 	}
 }
 
-func (m *member) upgrade() {
-	m.t.Helper()
-	if err := m.agent.Stop(); err != nil {
-		m.t.Fatal(err)
+// stopAndUpgradeMembers stops the agents of all members, and starts them with this version, in order.
+func stopAndUpgradeMembers(members ...*member) {
+	for _, m := range slices.Backward(members) {
+		if err := m.agent.Stop(); err != nil {
+			m.t.Fatal(err)
+		}
 	}
-	m.install(harness.Binary)
-	m.start("agent start -config ~/.config/sheaf/agent.d")
+	for _, m := range members {
+		m.install(harness.Binary)
+		m.start("agent start -config ~/.config/sheaf/agent.d")
+	}
 }
 
 // TestMembersStayMembers: machines keep their certificates through an upgrade, and a token of the release admits a machine of this version.
@@ -102,12 +106,10 @@ func TestMembersStayMembers(t *testing.T) {
 		join(old, "old")
 		runOn("before", "old")
 
-		server.upgrade()
-		runOn("mixed", "old")
+		stopAndUpgradeMembers(server, old)
+		runOn("after", "old")
 		join(newMember(t, network, "new", harness.Binary), "new")
 		runOn("joined", "new")
-		old.upgrade()
-		runOn("after", "old")
 		if got := server.run("agent job results -q -o kept before >/dev/null; cat kept/stdout"); got != "old\n" {
 			t.Errorf("got the result %q of the release's run, want that of old", got)
 		}

@@ -34,13 +34,11 @@ const mixedJob = `job "mixed" {
   }
 }`
 
-// TestRegionOfLastRelease: a region of 0.8.0 runs shares and is a home as before. It cannot report a changed secret, so nothing is reused
-// from it.
+// TestRegionOfLastRelease: a region of the last release runs shares and is a home. Its outputs are reused until its secret changes.
 func TestRegionOfLastRelease(t *testing.T) {
 	t.Parallel()
-	from := releases[len(releases)-1]
-	current := newCluster(t, from, harness.ClusterConfig{Servers: 1, Clients: 1})
-	old := newCluster(t, from, harness.ClusterConfig{Servers: 1, Clients: 1, NamePrefix: "old-", Binary: from.agent})
+	current := newCluster(t, lastRelease, harness.ClusterConfig{Servers: 1, Clients: 1})
+	old := newCluster(t, lastRelease, harness.ClusterConfig{Servers: 1, Clients: 1, NamePrefix: "old-", Binary: lastRelease.agent})
 	federate(t, current, old)
 	for name, c := range map[string]*cluster{homeRegion: current, remoteRegion: old} {
 		c.Start()
@@ -74,6 +72,7 @@ func TestRegionOfLastRelease(t *testing.T) {
 	check(old, false, "eu first us first", 0)
 	check(current, false, "eu first us first", 0)
 	check(current, true, "eu first us first", 0)
+	check(current, true, "eu first us first", 2)
 	old.putSecret("second")
 	check(current, true, "eu first us second", 1)
 }

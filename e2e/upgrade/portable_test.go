@@ -8,11 +8,14 @@ import (
 )
 
 // TestRecordsStayResumable: a copy of a project, with none of the local state, continues from the record that -portable has written.
-// Colleagues have different versions, so the release also continues from the record of this one.
+// Colleagues have different versions, so the last release also continues from the record of this one.
 func TestRecordsStayResumable(t *testing.T) {
 	const command = resumeCommand + `-portable 'in/*' -o out` + suffixTask
 	eachReleaseSince(t, level.Hidden, func(t *testing.T, from *release) {
-		orders := map[string][2]string{"upgrade": {from.agent, harness.Binary}, "downgrade": {harness.Binary, from.agent}}
+		orders := map[string][2]string{"upgrade": {from.agent, harness.Binary}}
+		if from == lastRelease {
+			orders["downgrade"] = [2]string{harness.Binary, from.agent}
+		}
 		for name, versions := range orders {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()

@@ -31,16 +31,21 @@ func (c *cluster) checkSnapshotRejected(snapshot []byte) {
 	}
 }
 
-// restore replaces the state of this cluster with a snapshot of one of the earlier release. This cluster then knows its
-// runs, tokens and secrets, and rises to the newest level again.
-func (c *cluster) restore(snapshot []byte, source *cluster) {
+// restore replaces the state of the cluster with a snapshot.
+func (c *cluster) restore(snapshot []byte) {
 	c.T.Helper()
-	s := c.Servers[0]
-	if _, err := harness.Probe(func(ctx context.Context) (api.RestoredSnapshot, error) {
-		return s.API.RestoreSnapshot(ctx, bytes.NewReader(snapshot), true)
+	leader := c.Leader()
+	if _, err := harness.Call(func(ctx context.Context) (api.RestoredSnapshot, error) {
+		return leader.API.RestoreSnapshot(ctx, bytes.NewReader(snapshot), true)
 	}); err != nil {
-		c.T.Fatalf("restore a snapshot of the earlier release: %v", err)
+		c.T.Fatalf("restore a snapshot of release %s: %v", c.from.version, err)
 	}
+}
+
+// restoreForeign restores the snapshot of another cluster, which had a workload. This cluster then knows its runs, tokens and secrets.
+func (c *cluster) restoreForeign(snapshot []byte, source *cluster) {
+	c.T.Helper()
+	c.restore(snapshot)
 	c.SetToken(source.Token)
 	run := harness.Query(c.Cluster, "read the first run", func(ctx context.Context, a *harness.Agent) (sheaf.RunSummary, error) {
 		run, _, err := a.API.Summary(ctx, "first", api.Read{})

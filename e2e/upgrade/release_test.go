@@ -13,7 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/rig/harness"
 	"github.com/sheaf-run/agent/internal/level"
 )
 
@@ -33,34 +32,43 @@ var releases = []*release{
 	{version: "0.6.0", commit: "c6fc7e4c9213639c655db9d4cee954efd3a9c18a", level: level.Hidden},
 	{version: "0.7.0", commit: "0170c78d75692d9c64df2684bb809e29958ce6e0", level: level.Chains},
 	{version: "0.8.0", commit: "89c67134e5428a573e2366fbe4d3905472cc3bd6", level: level.Slices},
+	{version: "0.9.0", commit: "c558c36eeddee29cd27d4b1d29206238e73cbdb6", level: level.Shares},
 }
 
-// releasesVariable is "last" in `make test-system`: building all releases takes longer than the tests.
+// lastRelease is the only one whose agents and commands work together with those of this version.
+var lastRelease = releases[len(releases)-1]
+
+// releasesVariable limits the releases under test, because building all takes longer than the tests. It is "last", as in
+// `make test-system`, or a list of versions with commas.
 const releasesVariable = "SHEAF_TEST_RELEASES"
+
+// selectReleases returns the releases that a value of releasesVariable names. The last release is always among them.
+func selectReleases(value string) ([]*release, error) {
+	if value == "" {
+		return releases, nil
+	}
+	versions := strings.Split(value, ",")
+	for _, version := range versions {
+		if version != "last" && !slices.ContainsFunc(releases, func(r *release) bool { return r.version == version }) {
+			return nil, fmt.Errorf("%s: got %q, want \"last\" or the version of a release", releasesVariable, version)
+		}
+	}
+	isOmitted := func(r *release) bool { return r != lastRelease && !slices.Contains(versions, r.version) }
+	return slices.DeleteFunc(slices.Clone(releases), isOmitted), nil
+}
 
 // hasOlderLevel reports whether an upgrade from the release raises the level. If not, its servers can always go back.
 func (r *release) hasOlderLevel() bool { return r.level < level.Newest }
 
 // eachRelease runs a subtest for each release, concurrently with each other and with those of other tests.
 func eachRelease(t *testing.T, test func(*testing.T, *release)) {
-	runReleases(t, releases, test)
-}
-
-func runReleases(t *testing.T, list []*release, test func(*testing.T, *release)) {
 	t.Parallel()
-	for _, r := range list {
+	for _, r := range releases {
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
 		})
 	}
-}
-
-// eachRollingRelease is eachRelease for the slowest tests, which restart three servers in turn. Only -long runs them for 0.3.0: the
-// releases before and after it take the same steps.
-func eachRollingRelease(t *testing.T, test func(*testing.T, *release)) {
-	isOmitted := func(r *release) bool { return r.level == level.Teams && !harness.Long }
-	runReleases(t, slices.DeleteFunc(slices.Clone(releases), isOmitted), test)
 }
 
 // eachReleaseSince runs a subtest for each release that supports a level, concurrently with other tests.

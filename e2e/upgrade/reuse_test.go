@@ -48,12 +48,12 @@ var splits = []struct {
 	{"records", "split {\nglob = \"/*/*\"\nrecords = \"csv\"\nmax_bytes = \"1KiB\"\n}", level.Items},
 }
 
-// TestOutputsStayReusable: the outputs of a release are reused with each mix of versions, and no upgrade fires a trigger. Once all
-// agents are upgraded, both notice an edit that keeps a file's size and time.
+// TestOutputsStayReusable: the outputs of a release are reused after the upgrade, which fires no trigger. Both then notice an edit that
+// keeps a file's size and time. Neither repeats work if the client goes back to the last release.
 func TestOutputsStayReusable(t *testing.T) {
 	eachRelease(t, func(t *testing.T, from *release) {
 		c := startCluster(t, from, 1, 1)
-		server, client, dir := c.Servers[0], c.Clients[0], filepath.Join(c.Shared, "in")
+		dir := filepath.Join(c.Shared, "in")
 		files := map[string]string{}
 		put := func(name, content string) {
 			path := filepath.Join(dir, name, "t.csv")
@@ -85,7 +85,7 @@ func TestOutputsStayReusable(t *testing.T) {
 				if (p.Reused == p.Total) != unchanged {
 					t.Errorf("%s, %s: got %+v, want all reused: %v", stage, id, p, unchanged)
 				}
-				if got, err := c.download(harness.Binary, id); err != nil || got["out/all"] != files["a"]+files["b"] {
+				if got, err := c.download(c.cli().Binary, id); err != nil || got["out/all"] != files["a"]+files["b"] {
 					t.Errorf("%s, %s: got %.20q, %v, want %.20q", stage, id, got["out/all"], err, files["a"]+files["b"])
 				}
 			}
@@ -97,26 +97,18 @@ func TestOutputsStayReusable(t *testing.T) {
 			triggered("in the release", 1)
 		}
 
-		c.restart(client, harness.Binary)
-		runAll("with the old server", true)
-		triggered("with the old server", 1)
-		c.restart(server, harness.Binary)
-		c.waitLevel(level.Newest)
-		if harness.Long {
-			c.restart(client, from.agent)
-			runAll("with the old client", true)
-			triggered("with the old client", 1)
-			c.restart(client, harness.Binary)
-		}
+		c.stopAndUpgrade()
 		runAll("after the upgrade", true)
 		triggered("after the upgrade", 1)
 
 		put("a", "a,2\n")
 		runAll("after an edit", false)
 		triggered("after an edit", 2)
-		c.restart(client, from.agent)
-		runAll("with the old client again", true)
-		triggered("with the old client again", 2)
+		if from == lastRelease {
+			c.restart(c.Clients[0], from.agent)
+			runAll("with the old client", true)
+			triggered("with the old client", 2)
+		}
 	})
 }
 
@@ -127,9 +119,6 @@ func (c *cluster) waitOutputsReachable(run string) {
 	harness.WaitFor(c.T, "the nodes of "+run+" respond", func() bool {
 		s, err := harness.TryQuery(c.Cluster, func(ctx context.Context, a *harness.Agent) (sheaf.RunSummary, error) {
 			s, _, err := a.API.Summary(ctx, run, api.Read{Params: map[string][]string{"gaps": {"true"}}})
-			if sheaf.ClassOf(err) == sheaf.Invalid { // 0.1.0 has no such parameter, and does not query the nodes
-				return s, nil
-			}
 			return s, err
 		})
 		return err == nil && s.GapsUnknown == ""
@@ -142,7 +131,7 @@ func (c *cluster) runJob(run, content string) (s sheaf.RunSummary) {
 	c.Submit(run, content)
 	s = c.WaitRun(run, run+" ends", harness.Finished)
 	if s.Status != sheaf.RunSucceeded {
-		status, err := c.Servers[0].Run("job", "status", run).Output()
+		status, err := c.cli().Run("job", "status", run).Output()
 		c.T.Fatalf("%s: got %+v, want it to succeed:\n%s%v", run, s, status, err)
 	}
 	return s

@@ -34,14 +34,13 @@ job "check" {
 func TestSlicesStay(t *testing.T) {
 	eachReleaseSince(t, level.Slices, func(t *testing.T, from *release) {
 		c := startCluster(t, from, 1, 1)
-		server, file := c.Servers[0], filepath.Join(c.Dir, "checked.hcl")
-		cli := harness.Command{Binary: from.agent, Env: server.Env()}
+		file := filepath.Join(c.Dir, "checked.hcl")
 		date := func(day int) string { return fmt.Sprint("2026-12-0", day) }
 		allow := func(day int) { harness.WriteFile(t, filepath.Join(c.Shared, date(day)), "") }
 		var want []string
 		states := func() (list []string) {
 			var job sheaf.Standing
-			if err := json.Unmarshal([]byte(cli.MustRun(t, "standing", "status", "-all", "-json", "check")), &job); err != nil {
+			if err := json.Unmarshal([]byte(c.cli().MustRun(t, "standing", "status", "-all", "-json", "check")), &job); err != nil {
 				t.Fatal(err)
 			}
 			for _, s := range job.Slices {
@@ -55,18 +54,18 @@ func TestSlicesStay(t *testing.T) {
 				allow(day)
 			}
 			if state == "skipped" {
-				cli.MustRun(t, "standing", "skip", "check", "-param", "day="+date(day))
+				c.cli().MustRun(t, "standing", "skip", "check", "-param", "day="+date(day))
 			} else {
-				cli.MustRun(t, "standing", "start", "fetch", "-param", "day="+date(day))
+				c.cli().MustRun(t, "standing", "start", "fetch", "-param", "day="+date(day))
 			}
 			want = append(want, "day="+date(day)+" "+state)
 			harness.WaitFor(t, fmt.Sprintf("the days are %q", want), func() bool { return slices.Equal(states(), want) })
 		}
 		harness.WriteFile(t, file, fmt.Sprintf(checkedPipeline, c.Shared))
-		cli.MustRun(t, "job", "run", file)
+		c.cli().MustRun(t, "job", "run", file)
 		addDay(1, "done")
 		for _, r := range c.Runs() {
-			cli.MustRun(t, "job", "delete", string(r.ID))
+			c.cli().MustRun(t, "job", "delete", string(r.ID))
 		}
 		addDay(2, "failed")
 		addDay(3, "skipped")
@@ -74,16 +73,13 @@ func TestSlicesStay(t *testing.T) {
 		addDay(4, "failed")
 		addDay(5, "done")
 
-		c.restart(server, harness.Binary)
-		c.waitLevel(level.Newest)
-		c.restart(c.Clients[0], harness.Binary)
-		cli.Binary = harness.Binary
+		c.stopAndUpgrade()
 		if got := states(); !slices.Equal(got, want) {
 			t.Errorf("got the days %q after the upgrade, want %q", got, want)
 		}
 		allow(2)
 		allow(4)
-		cli.MustRun(t, "standing", "backfill", "check")
+		c.cli().MustRun(t, "standing", "backfill", "check")
 		got := slices.Sorted(slices.Values(strings.Fields(harness.ReadFile(t, c.Shared, "log"))))
 		if want := []string{date(1), date(2), date(4), date(5)}; !slices.Equal(got, want) {
 			t.Errorf("got successful tasks for %q, want %q", got, want)

@@ -47,19 +47,18 @@ func TestTracesStayValid(t *testing.T) {
 	})
 }
 
-// TestEarlierCommandGetsTraces: the command line of a release resumes exactly on a cluster of this version.
+// TestEarlierCommandGetsTraces: the command line of the last release resumes exactly on a cluster of this version.
 func TestEarlierCommandGetsTraces(t *testing.T) {
-	eachReleaseSince(t, level.Traces, func(t *testing.T, from *release) {
-		c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, TLS: true, ACL: true,
-			ClientSettings: `drivers = ["exec"]`})
-		p := newProject(t, from, map[string]string{"in/a": "", "conf": "1"})
-		line := `agent run -resume -on cluster -shared-fs -env CONTROL 'in/*' -- 'echo {/} >>$CONTROL/calls; cat co$(echo nf) | tee copy'`
-		for _, assignment := range c.UserEnv() {
-			line = "export " + assignment + "; " + line
-		}
-		p.check(line, outcome{calls: []string{"a"}, stdout: "1"})
-		p.check(line, outcome{stdout: "1"})
-		p.shell("printf 2 >conf")
-		p.check(line, outcome{calls: []string{"a"}, stdout: "2"})
-	})
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, TLS: true, ACL: true,
+		ClientSettings: `drivers = ["exec"]`})
+	p := newProject(t, lastRelease, map[string]string{"in/a": "", "conf": "1"})
+	line := `agent run -resume -on cluster -shared-fs -env CONTROL 'in/*' -- 'echo {/} >>$CONTROL/calls; cat co$(echo nf) | tee copy'`
+	for _, assignment := range c.UserEnv() {
+		line = "export " + assignment + "; " + line
+	}
+	p.check(line, outcome{calls: []string{"a"}, stdout: "1"})
+	p.check(line, outcome{stdout: "1"})
+	p.shell("printf 2 >conf")
+	p.check(line, outcome{calls: []string{"a"}, stdout: "2"})
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
-	"github.com/sheaf-run/agent/internal/level"
 )
 
 // nodeFileJob takes the job's name, its command, its arguments and further settings of its task.
@@ -61,7 +60,7 @@ func (n *nodeFiles) run(stage, job string) (reused bool) {
 	n.runs++
 	id := fmt.Sprint("run-", n.runs)
 	reused = n.runJob(id, n.jobs[job]).Partitions.Reused == 1
-	if got, want := n.Leader().MustRun("job", "logs", id+"/0"), fmt.Sprintf("version %d\n", n.version); !strings.HasSuffix(got, want) {
+	if got, want := n.cli().MustRun(n.T, "job", "logs", id+"/0"), fmt.Sprintf("version %d\n", n.version); !strings.HasSuffix(got, want) {
 		n.T.Errorf("%s, job %s: got %q, want %q", stage, job, got, want)
 	}
 	return reused
@@ -85,51 +84,27 @@ func (n *nodeFiles) checkEdit(stage string, jobs ...string) {
 	n.check(stage+", without an edit", true, jobs...)
 }
 
-// TestFilesOfNodes: with each mix of versions, an edit of the command's program or of a file among its arguments repeats a job. An
-// upgrade repeats it only if the release's search had found files. Traces then add the files with computed names.
+// TestFilesOfNodes: after the upgrade, an edit of the command's program or of a file among its arguments repeats a job. The upgrade itself
+// repeats it only if the release's search had found files. Traces then add the files with computed names, also on a client of the last
+// release.
 func TestFilesOfNodes(t *testing.T) {
 	t.Parallel()
 	eachLocalRelease(t, func(t *testing.T, from *release) {
-		for _, first := range []string{"client", "server"} {
-			t.Run(first+" first", func(t *testing.T) {
-				t.Parallel()
-				n := newNodeFiles(startCluster(t, from, 1, 1))
-				agents := []*harness.Agent{n.Clients[0], n.Servers[0]}
-				if first == "server" {
-					agents[0], agents[1] = agents[1], agents[0]
-				}
-				n.edit()
-				n.check("in the release", false, "program", "argument", "computed")
-				for i, stage := range []string{"with a new " + first, "after the upgrade"} {
-					n.restart(agents[i], harness.Binary)
-					if agents[i] == n.Servers[0] {
-						n.waitLevel(level.Newest)
-					}
-					n.check(stage, true, "program")
-					if i == 0 {
-						n.check(stage, true, "computed")
-					}
-					n.run(stage, "argument") // may run once more
-					n.checkEdit(stage, "program", "argument")
-				}
-				n.jobs["computed"] = strings.Replace(n.jobs["computed"], "cat ", "cat -- ", 1)
-				n.check("with a trace", false, "computed")
-				n.checkEdit("with a trace", "computed")
-				n.runJob("untraced", untracedJob)
-			})
+		t.Parallel()
+		n := newNodeFiles(startCluster(t, from, 1, 1))
+		n.edit()
+		n.check("in the release", false, "program", "argument", "computed")
+		n.stopAndUpgrade()
+		n.check("after the upgrade", true, "program", "computed")
+		n.run("after the upgrade", "argument") // may run once more
+		n.checkEdit("after the upgrade", "program", "argument")
+		n.jobs["computed"] = strings.Replace(n.jobs["computed"], "cat ", "cat -- ", 1)
+		n.check("with a trace", false, "computed")
+		n.checkEdit("with a trace", "computed")
+		if from == lastRelease {
+			n.restart(n.Clients[0], from.agent)
+			n.check("with the old client", true, "computed")
+			n.checkEdit("with the old client", "program", "argument", "computed")
 		}
 	})
-}
-
-// untracedJob requires [level.Traces].
-var untracedJob = fmt.Sprintf(nodeFileJob, "untraced", "true", "", "trace = false")
-
-// checkUntracedJobRejected checks that an upgraded leader rejects a task that turns off tracing while the level waits for a server.
-func (u *rollingUpgrade) checkUntracedJobRejected(leader *harness.Agent) {
-	u.t.Helper()
-	file := filepath.Join(u.Dir, "untraced.hcl")
-	harness.WriteFile(u.t, file, untracedJob)
-	if r := leader.Run("job", "run", "-detach", file); r.Code == 0 || !strings.Contains(r.Stderr, "tasks that set trace") {
-		u.t.Errorf("got exit code %d and %q, want a rejection until all servers are upgraded", r.Code, r.Stderr)
-	}
 }

@@ -27,14 +27,6 @@ const transientJob = `job "borrowed" {
   }
 }`
 
-// checkNoJoinTokens checks that an upgraded leader creates no join token while the level waits for a server.
-func (u *rollingUpgrade) checkNoJoinTokens(leader *harness.Agent) {
-	u.t.Helper()
-	if r := leader.Run("pool", "token", "spot"); r.Code == 0 {
-		u.t.Errorf("got a join token, want a rejection until all servers are upgraded")
-	}
-}
-
 // checkTransientClient runs a job on a transient client, and reads its log after the client has left.
 func (u *rollingUpgrade) checkTransientClient() {
 	u.t.Helper()

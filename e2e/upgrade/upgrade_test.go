@@ -21,10 +21,11 @@ type order struct {
 	leaderLast   bool // upgrade the servers that follow before the one that leads
 }
 
-// TestUpgrade: a cluster of each release is upgraded machine by machine while it works. No run is lost or fails.
-// The level of the log stays until all servers support the next one, and until then each can go back. Afterwards the
-// cluster takes a transient client and joins a federation.
+// TestUpgrade: a cluster of the last release is upgraded one agent at a time while it works. No run is lost or fails. The level of the
+// log stays until all servers support the next one, and until then each can go back. Afterwards the cluster takes a transient client,
+// and with -long it joins a federation.
 func TestUpgrade(t *testing.T) {
+	t.Parallel()
 	orders := []order{
 		{name: "servers first, leader first"},
 		{name: "servers first, leader last", leaderLast: true},
@@ -34,11 +35,9 @@ func TestUpgrade(t *testing.T) {
 	if !harness.Long {
 		orders = orders[1:2]
 	}
-	eachRollingRelease(t, func(t *testing.T, from *release) {
-		for _, o := range orders {
-			t.Run(o.name, func(t *testing.T) { upgradeAll(t, from, o) })
-		}
-	})
+	for _, o := range orders {
+		t.Run(o.name, func(t *testing.T) { upgradeAll(t, lastRelease, o) })
+	}
 }
 
 // rollingUpgrade is an upgrade in progress.
@@ -53,8 +52,8 @@ type rollingUpgrade struct {
 
 func upgradeAll(t *testing.T, from *release, o order) {
 	c := startCluster(t, from, 3, 2)
-	u := &rollingUpgrade{t: t, cluster: c, digestChecker: watchDigests(t, c), workload: startWorkload(t, c),
-		memberToken: c.createMemberToken()}
+	u := &rollingUpgrade{t: t, cluster: c, digestChecker: watchDigests(t, c, from.level),
+		workload: startWorkload(t, c, from.agent, harness.Binary), memberToken: c.createMemberToken()}
 	sibling := c.startSibling()
 	sibling.waitLevel(level.Newest)
 	u.newerSnapshot = sibling.saveSnapshot()
@@ -83,7 +82,7 @@ func upgradeAll(t *testing.T, from *release, o order) {
 	case o.clientsFirst:
 		u.checkTransientClient()
 		u.joinFederation(old)
-	case from.level < level.Regions || harness.Long:
+	case harness.Long:
 		u.upgradeClients(func() { u.checkTransientClient(); u.joinFederation(old) })
 	default:
 		u.upgradeClients(func() { u.checkTransientClient(); u.checkDowngrade(u.Servers[0]) })
@@ -96,10 +95,10 @@ func upgradeAll(t *testing.T, from *release, o order) {
 	u.workload.stop()
 	u.checkAll()
 	u.checkCommittedOnce()
-	sibling.restore(before, c)
+	sibling.restoreForeign(before, c)
 }
 
-// nextServer returns the server to upgrade next: among those of the earlier release, the leader or one that follows.
+// nextServer returns the server to upgrade next: among those of the last release, the leader or one that follows.
 func (u *rollingUpgrade) nextServer(o order) *harness.Agent {
 	u.t.Helper()
 	leader := u.Leader()
@@ -135,19 +134,8 @@ func (u *rollingUpgrade) checkMixedLeaders(upgraded *harness.Agent) {
 	if u.from.hasOlderLevel() {
 		u.checkSnapshotRejected(u.newerSnapshot)
 	}
-	harness.WaitFor(u.t, "the leader is named as the server to upgrade", func() bool {
-		l, err := harness.Probe(upgraded.API.Levels)
-		named := len(l.Waits) == 1 && l.Waits[0].Leader
-		return err == nil && l.Level == u.from.level && (named || u.from.level > level.First) // later leaders reply themselves
-	})
 	u.checkStable()
 	u.transferLeadership(upgraded)
-	if u.from.level < level.Pools {
-		u.checkNoJoinTokens(upgraded)
-	}
-	if u.from.level < level.Traces {
-		u.checkUntracedJobRejected(upgraded)
-	}
 	if u.from.hasOlderLevel() {
 		u.checkSnapshotRejected(u.newerSnapshot)
 	}
@@ -190,7 +178,7 @@ func (u *rollingUpgrade) upgradeLastServer(last, down *harness.Agent) {
 }
 
 // raiseLevelWhileDown upgrades the last server while another one is down, which had reported that it supports the next level. That
-// one can no longer go back: the earlier release ends when it reads the new level in the log. This version then continues
+// one can no longer go back: the last release ends when it reads the new level in the log. This version then continues
 // with the same data.
 func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 	u.t.Helper()
@@ -221,17 +209,17 @@ func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 	select {
 	case <-down.Process().Exited():
 	case <-time.After(harness.Timeout):
-		u.t.Errorf("the earlier release keeps running with a log of a newer level:\n%s", down.Process().Tail())
+		u.t.Errorf("the last release keeps running with a log of a newer level:\n%s", down.Process().Tail())
 	}
 	if output := down.Process().Tail(); !strings.Contains(output, "start a newer one") {
-		u.t.Errorf("got log\n%s\nwant the reason why the earlier release exits", output)
+		u.t.Errorf("got log\n%s\nwant the reason why the last release exits", output)
 	}
 	u.halting.Store(nil)
 	u.restart(down, harness.Binary)
 	u.checkStable()
 }
 
-// checkDowngrade starts the earlier release on the data of an upgraded server, and then this version again. The release must work
+// checkDowngrade starts the last release on the data of an upgraded server, and then this version again. The release must work
 // with that data, unless the level has risen.
 func (u *rollingUpgrade) checkDowngrade(s *harness.Agent) {
 	u.t.Helper()
@@ -245,11 +233,11 @@ func (u *rollingUpgrade) checkDowngrade(s *harness.Agent) {
 }
 
 // upgradeClients upgrades the clients. Outputs move between clients of different versions, and a client can go back.
-// halfway is called while one client is still of the earlier release.
+// halfway is called while one client is still of the last release.
 func (u *rollingUpgrade) upgradeClients(halfway func()) {
 	u.t.Helper()
 	u.restart(u.Clients[0], harness.Binary)
-	if harness.Long { // before halfway: releases without transient clients cannot read the records of their results
+	if harness.Long {
 		u.drain(u.Clients[0])
 		u.drain(u.Clients[1])
 		u.checkStable()

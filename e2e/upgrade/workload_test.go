@@ -20,7 +20,6 @@ import (
 )
 
 // The jobs that work submits in turn. They use splits, secrets, retries, both kinds of merges, a reduce, and the result of another run.
-// countJob needs many attempts: clients of 0.1.0 do not wait for a result whose client restarts.
 const (
 	ledgerJob = `job "ledger" {
   backups = false
@@ -76,9 +75,6 @@ const (
     path  = "/lines"
     merge = "concat"
   }
-  retry {
-    attempts = 7
-  }
   reduce "sum" {
     task "add" {
       driver = "exec"
@@ -121,6 +117,8 @@ type workload struct {
 	c     *cluster
 	specs []string    // files for the command line
 	jobs  []sheaf.Job // the same for the API
+	// binaries are the command lines that take turns with the API. They change only while no run is in progress.
+	binaries []string
 
 	mu             sync.Mutex
 	done           []finishedRun
@@ -141,10 +139,10 @@ type finishedRun struct {
 // workers is the number of runs in progress at any time.
 const workers = 2
 
-// startWorkload creates the jobs, and keeps submitting them until stop.
-func startWorkload(t *testing.T, c *cluster) *workload {
+// newWorkload creates the jobs, and runs the one whose result the others read.
+func newWorkload(t *testing.T, c *cluster, binaries ...string) *workload {
 	t.Helper()
-	w := &workload{t: t, c: c, commits: map[string][]sheaf.Event{}, stopping: make(chan struct{})}
+	w := &workload{t: t, c: c, binaries: binaries, commits: map[string][]sheaf.Event{}, stopping: make(chan struct{})}
 	lines := filepath.Join(c.Shared, "lines")
 	if err := os.Mkdir(lines, 0o755); err != nil {
 		t.Fatal(err)
@@ -162,7 +160,16 @@ func startWorkload(t *testing.T, c *cluster) *workload {
 	harness.Query(c.Cluster, "store a secret", func(ctx context.Context, a *harness.Agent) (sheaf.SecretStub, error) {
 		return a.API.PutSecret(ctx, "default", "word", api.SecretPut{Value: []byte("abracadabra"), Jobs: []string{"*"}})
 	})
-	w.runOne("first", 0, 0) // whose result the others read
+	if !w.runOne("first", 0, 0) {
+		t.FailNow()
+	}
+	return w
+}
+
+// startWorkload creates the jobs, and keeps submitting them until stop.
+func startWorkload(t *testing.T, c *cluster, binaries ...string) *workload {
+	t.Helper()
+	w := newWorkload(t, c, binaries...)
 	for i := range workers {
 		w.workers.Go(func() {
 			for n := i; ; n++ {
@@ -190,6 +197,16 @@ func (w *workload) stop() {
 		close(w.stopping)
 	}
 	w.workers.Wait()
+}
+
+// runEach runs each job once, and stops the test unless all succeed. The IDs of the runs begin with a prefix.
+func (w *workload) runEach(prefix string) {
+	w.t.Helper()
+	for kind := range kinds {
+		if !w.runOne(prefix+"-"+kinds[kind].name, kind, kind) {
+			w.t.FailNow()
+		}
+	}
 }
 
 // runOne submits a run, waits for its end, and checks the result. It reports whether the run succeeded.
@@ -221,7 +238,7 @@ func (w *workload) runOne(run string, kind, n int) bool {
 	return true
 }
 
-// submit submits a run. Every other ledger uses the command line, of one version or the other.
+// submit submits a run. Every other ledger uses a command line.
 func (w *workload) submit(run string, kind, n int) error {
 	_, err := harness.TryQuery(w.c.Cluster, func(ctx context.Context, a *harness.Agent) (struct{}, error) {
 		if binary := w.binaryFor(n); kind == 0 && binary != "" {
@@ -234,9 +251,12 @@ func (w *workload) submit(run string, kind, n int) error {
 	return err
 }
 
-// binaryFor returns the command line to use for the nth run: of the earlier release, of this version, or "" for the API.
+// binaryFor returns the command line to use for the nth run, or "" for the API.
 func (w *workload) binaryFor(n int) string {
-	return []string{w.c.from.agent, "", harness.Binary, ""}[n%4]
+	if n%2 == 1 {
+		return ""
+	}
+	return w.binaries[n/2%len(w.binaries)]
 }
 
 // check reads a result, with a command line if there is one, and compares it with the expected one.
@@ -351,9 +371,12 @@ func (w *workload) waitProgress() {
 // checkAll checks that every run still exists as it ended, and that all results read back.
 func (w *workload) checkAll() {
 	w.t.Helper()
-	w.mu.Lock()
-	done := w.done
-	w.mu.Unlock()
+	w.checkRuns(w.finishedRuns())
+}
+
+// checkRuns is checkAll for some of the runs.
+func (w *workload) checkRuns(done []finishedRun) {
+	w.t.Helper()
 	semaphore := make(chan struct{}, workers)
 	var wg sync.WaitGroup
 	for i, d := range done {
