@@ -39,21 +39,7 @@ func TestRegionOfLastRelease(t *testing.T) {
 	t.Parallel()
 	current := newCluster(t, lastRelease, harness.ClusterConfig{Servers: 1, Clients: 1})
 	old := newCluster(t, lastRelease, harness.ClusterConfig{Servers: 1, Clients: 1, NamePrefix: "old-", Binary: lastRelease.agent})
-	federate(t, current, old)
-	for name, c := range map[string]*cluster{homeRegion: current, remoteRegion: old} {
-		c.Start()
-		if err := os.Mkdir(filepath.Join(c.Shared, "in"), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		harness.WriteFile(t, filepath.Join(c.Shared, "in", "file"), name)
-		c.putSecret("first")
-	}
-	for _, c := range []*cluster{current, old} {
-		harness.WaitFor(t, "both regions are reachable", func() bool {
-			list, err := harness.Probe(c.Leader().API.RegionStatus)
-			return err == nil && len(list) == 2 && list[0].Reachable && list[1].Reachable
-		})
-	}
+	startRegions(t, current, old)
 	runs := 0
 	check := func(home *cluster, reuse bool, want string, reused int) {
 		t.Helper()
@@ -75,6 +61,26 @@ func TestRegionOfLastRelease(t *testing.T) {
 	check(current, true, "eu first us first", 2)
 	old.putSecret("second")
 	check(current, true, "eu first us second", 1)
+}
+
+// startRegions starts two clusters as a federation, each with the input and the secret of mixedJob.
+func startRegions(t *testing.T, home, remote *cluster) {
+	t.Helper()
+	federate(t, home, remote)
+	for name, c := range map[string]*cluster{homeRegion: home, remoteRegion: remote} {
+		c.Start()
+		if err := os.Mkdir(filepath.Join(c.Shared, "in"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		harness.WriteFile(t, filepath.Join(c.Shared, "in", "file"), name)
+		c.putSecret("first")
+	}
+	for _, c := range []*cluster{home, remote} {
+		harness.WaitFor(t, "both regions are reachable", func() bool {
+			list, err := harness.Probe(c.Leader().API.RegionStatus)
+			return err == nil && len(list) == 2 && list[0].Reachable && list[1].Reachable
+		})
+	}
 }
 
 func (c *cluster) putSecret(value string) {
