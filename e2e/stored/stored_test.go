@@ -3,6 +3,7 @@ package stored
 import (
 	"archive/tar"
 	"compress/gzip"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -62,10 +63,82 @@ const failingJob = `job "fails" {
   retry { attempts = 1 }
 }`
 
+// keepRuns is a retention of a century, because the runs in the archives get older each day.
+const keepRuns = `retention { age = "876000h" }`
+
 // newAgent returns a server with a client that may read a directory.
-func newAgent(t *testing.T, files string) *harness.Agent {
+func newAgent(t *testing.T, files string, serverSettings ...string) *harness.Agent {
+	server := harness.ServerBlock(append(serverSettings, keepRuns)...)
 	client := harness.ClientBlock(`drivers = ["exec"]`, fmt.Sprintf("file_root %q {}", files))
-	return harness.NewAgent(t, harness.Config{Name: "stored", Body: harness.ServerBlock() + client})
+	return harness.NewAgent(t, harness.Config{Name: "stored", Body: server + client})
+}
+
+// openArchive starts an agent on the data directory in an archive.
+func openArchive(t *testing.T, archive string) *harness.Agent {
+	t.Helper()
+	a := newAgent(t, harness.TempDir(t))
+	if err := unpack(archive, a.DataDir); err != nil {
+		t.Fatal(err)
+	}
+	a.Start()
+	waitForNewestLevel(t, a)
+	waitForClient(t, a)
+	return a
+}
+
+// restoreInNewCluster starts an agent on an empty data directory, and restores a snapshot. Its client has no outputs.
+func restoreInNewCluster(t *testing.T, snapshot string) *harness.Agent {
+	t.Helper()
+	a := newAgent(t, harness.TempDir(t))
+	a.Start()
+	waitForNewestLevel(t, a)
+	a.MustRun("operator", "snapshot", "restore", "-force", snapshot)
+	waitForNewestLevel(t, a)
+	return a
+}
+
+// restoreInOwnCluster opens the data directory in an archive, and restores a snapshot of the same cluster.
+func restoreInOwnCluster(t *testing.T, archive, snapshot string) *harness.Agent {
+	t.Helper()
+	a := openArchive(t, archive)
+	a.MustRun("operator", "snapshot", "restore", snapshot)
+	waitForNewestLevel(t, a)
+	waitForClient(t, a)
+	return a
+}
+
+// waitForClient waits until the client has registered. Before that, the server requests outputs from the port in the stored state.
+func waitForClient(t *testing.T, a *harness.Agent) {
+	t.Helper()
+	harness.WaitFor(t, "the client has registered its address", func() bool {
+		nodes, err := harness.Probe(func(ctx context.Context) ([]sheaf.Node, error) {
+			list, _, err := a.API.Nodes(ctx, api.Read{})
+			return list, err
+		})
+		return err == nil && len(nodes) == 1 && nodes[0].Address == a.RPCAddress()
+	})
+}
+
+func waitForNewestLevel(t *testing.T, a *harness.Agent) {
+	t.Helper()
+	harness.WaitFor(t, "the level has risen", func() bool {
+		levels, err := harness.Probe[api.Levels](a.API.Levels)
+		return err == nil && levels.Level == level.Newest
+	})
+}
+
+// eachArchive runs a parallel subtest for each archive in a directory.
+func eachArchive(t *testing.T, dir string, test func(t *testing.T, archive string)) {
+	archives, _ := filepath.Glob(filepath.Join(dir, "*.tar.gz")) // the pattern is valid
+	if len(archives) == 0 {
+		t.Fatalf("got no archives in %s, want at least one", dir)
+	}
+	for _, archive := range archives {
+		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {
+			t.Parallel()
+			test(t, archive)
+		})
+	}
 }
 
 func writeJob(t *testing.T, hcl string) string {
@@ -94,38 +167,69 @@ func recordRelease(t *testing.T, version, binary string) {
 		t.Fatalf("got exit code %d, want 3\n%s", r.Code, r.Stderr)
 	}
 	a.Kill()
-	harness.Command{Binary: "tar"}.MustRun(t, "-czf", filepath.Join("testdata", version+".tar.gz"), "--hard-dereference", "--owner=0",
-		"--group=0", "-C", a.DataDir, ".")
+	pack(t, filepath.Join("testdata", version+".tar.gz"), a.DataDir)
 }
 
 func TestDataOfReleasesOpens(t *testing.T) {
 	if version, binary, ok := strings.Cut(*record, "="); ok {
 		recordRelease(t, version, binary)
 	}
-	archives, _ := filepath.Glob("testdata/*.tar.gz") // the pattern is valid
-	if len(archives) == 0 {
-		t.Fatal("got no archives, want one for each release")
-	}
-	for _, archive := range archives {
-		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {
-			t.Parallel()
-			a := newAgent(t, harness.TempDir(t))
-			if err := unpack(archive, a.DataDir); err != nil {
-				t.Fatal(err)
-			}
-			a.Start()
-			checkRuns(t, a)
-			harness.WaitFor(t, "the level has risen", func() bool {
-				levels, err := harness.Probe[api.Levels](a.API.Levels)
-				return err == nil && levels.Level == level.Newest
-			})
-			// It needs the release's secret, and reads the release's result.
-			a.MustRun("job", "run", "-id", "new", writeJob(t, fmt.Sprintf(wordsJob, "job://in-snapshot/pages")))
-			checkResult(t, a, "new")
-			a.Stop()
-			a.Start()
-			checkRuns(t, a)
+	eachArchive(t, "testdata", func(t *testing.T, archive string) {
+		a := openArchive(t, archive)
+		checkRuns(t, a)
+		runOnStoredData(t, a)
+		a.Stop()
+		a.Start()
+		checkRuns(t, a)
+	})
+}
+
+// TestSnapshotsOfReleasesRestore restores the snapshot in each raft directory, which has the format of a saved one.
+func TestSnapshotsOfReleasesRestore(t *testing.T) {
+	eachArchive(t, "testdata", func(t *testing.T, archive string) {
+		dir := t.TempDir()
+		if err := unpack(archive, dir); err != nil {
+			t.Fatal(err)
+		}
+		snapshots, _ := filepath.Glob(filepath.Join(dir, "server/raft/snapshots/*.snap")) // the pattern is valid
+		if len(snapshots) != 1 {
+			t.Fatalf("got the snapshots %q, want one", snapshots)
+		}
+		t.Run("own cluster", func(t *testing.T) {
+			a := restoreInOwnCluster(t, archive, snapshots[0])
+			checkRestoredRuns(t, a)
+			checkResult(t, a, "in-snapshot")
+			runOnStoredData(t, a)
 		})
+		t.Run("new cluster", func(t *testing.T) { checkRestoredRuns(t, restoreInNewCluster(t, snapshots[0])) })
+	})
+}
+
+// runOnStoredData runs a job that needs the release's secret, and reads the release's result.
+func runOnStoredData(t *testing.T, a *harness.Agent) {
+	t.Helper()
+	a.MustRun("job", "run", "-id", "new", writeJob(t, fmt.Sprintf(wordsJob, "job://in-snapshot/pages")))
+	checkResult(t, a, "new")
+}
+
+func listRuns(t *testing.T, a *harness.Agent) (runs []sheaf.RunStub) {
+	t.Helper()
+	harness.WaitFor(t, "the agent lists its runs", func() bool {
+		var err error
+		runs, err = harness.Probe(func(ctx context.Context) ([]sheaf.RunStub, error) {
+			list, _, err := a.API.Runs(ctx, api.Read{})
+			return list, err
+		})
+		return err == nil
+	})
+	return runs
+}
+
+func checkRestoredRuns(t *testing.T, a *harness.Agent) {
+	t.Helper()
+	runs := listRuns(t, a)
+	if len(runs) != 1 || runs[0].ID != "in-snapshot" || runs[0].Status != sheaf.RunSucceeded || runs[0].Partitions.Succeeded != 3 {
+		t.Errorf("got the runs %+v, want only in-snapshot, with three successful partitions", runs)
 	}
 }
 
@@ -152,6 +256,10 @@ func checkResult(t *testing.T, a *harness.Agent, run string) {
 			t.Errorf("%s: %s: got %q, want %q", run, name, got, want)
 		}
 	}
+}
+
+func pack(t *testing.T, archive, dir string) {
+	harness.Command{Binary: "tar"}.MustRun(t, "-czf", archive, "--hard-dereference", "--owner=0", "--group=0", "-C", dir, ".")
 }
 
 // unpack writes the directories and files of an archive. Its links led to temporary files of the killed agent.
