@@ -86,6 +86,7 @@ type chainSim struct {
 	joined  int
 
 	wasUpgraded bool
+	recording   *bytes.Buffer
 }
 
 func (w *chainSim) job(name string) *chainJob { return w.jobs[name[0]-'a'] }
@@ -104,6 +105,10 @@ func playChain(t *testing.T, seed uint64, logLevel uint32, newJobs func(*rand.Ra
 		w := &chainSim{byID: map[sheaf.RunID]*chainRun{}, standingSim: &standingSim{
 			t: t, rand: seeded.Rand(seed, 0), store: state.New(new(state.MemoryChunks)), lost: map[sheaf.RunID]bool{},
 		}}
+		if *recordHistories && logLevel < level.Newest {
+			w.recording = new(bytes.Buffer)
+			defer w.saveRecording()
+		}
 		w.machine = fsm.New(w.store)
 		w.startTerm()
 		defer func() {
@@ -165,6 +170,10 @@ func (w *chainSim) Apply(ctx context.Context, command []byte) (any, uint64, erro
 	before := w.store.Snapshot()
 	reply, index, err := w.memoryLog.Apply(ctx, command)
 	snap := w.store.Snapshot()
+	if w.recording != nil {
+		w.writeLine("entry", command)
+		w.writeLine("digest", snap.Digest())
+	}
 	for x := range snap.AllStanding() {
 		if old := before.Standing("default", x.Name); old != nil && !slices.Equal(old.Skipped, x.Skipped) {
 			w.note("record of", x.Name, x.Skipped[len(x.Skipped)-1].Reason)
@@ -332,6 +341,10 @@ func (w *chainSim) retry(r *chainRun) {
 
 // try proposes a command that the log may reject.
 func (w *chainSim) try(body fsm.Body) bool {
+	if _, ok := body.(*fsm.RaiseLevel); ok && w.recording != nil {
+		w.writeSnapshot()
+		w.writeModel()
+	}
 	_, err := w.term.Propose(w.t.Context(), body)
 	synctest.Wait()
 	w.note(fmt.Sprintf("%T", body), body, err)
