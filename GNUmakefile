@@ -189,7 +189,7 @@ simtest: ## simulate the protocol with 10,000 seeds and five planted faults, and
 	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
 
 chains-test: ## check the contract of standing pipelines in 1,000 random histories; takes minutes
-	$(LONG_TEST) -timeout 1h ./server/leader -run TestChains -chain-seeds 100
+	$(LONG_TEST) -timeout 1h ./server/leader -run TestChains -chain-seeds 125
 
 backfill-test: test-tools ## backfill a year of examples/daily on a real cluster, through faults; uses sudo
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e -run TestDailyBackfill -long

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -131,7 +130,7 @@ func (w *chainSim) checkContract(excuses bool) {
 		status := fmt.Sprint(unread, events, w.term.Triggers.Status("default", j.name).Problem)
 		if got := w.newest(j.name, ""); got.content != want[j.name] {
 			w.t.Errorf("STALE: job %s: got %q of run %s, want %q: %s", j.name, got.content, got.id, want[j.name], status)
-		} else if !excuses && (isShown || len(unread) > 0 && snap.Level() >= level.Chains) {
+		} else if !excuses && (isShown || len(unread) > 0) {
 			w.t.Errorf("ALARM: job %s is up to date, but has failed or waits: %s", j.name, status)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/notify"
 	"github.com/sheaf-run/agent/server/state"
@@ -17,7 +16,7 @@ import (
 // directed plays a history that random ones seldom reach, after each job that can has run.
 func directed(t *testing.T, name string, jobs []chainJob, play func(*chainSim)) {
 	t.Run(name, func(t *testing.T) {
-		playChain(t, 0, level.Newest, func(*rand.Rand) []chainJob { return jobs }, func(w *chainSim) {
+		playChain(t, 0, func(*rand.Rand) []chainJob { return jobs }, func(w *chainSim) {
 			w.pass(time.Minute)
 			play(w)
 		})

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,7 +12,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/standing"
@@ -239,32 +237,6 @@ func TestDeletedDay(t *testing.T) {
 		w.wantSomeResult("c", "123456")
 		w.wantEvents("c", "", "")
 	})
-}
-
-// TestExpiredChainAfterUpgrade: it starts no run until its data change.
-func TestExpiredChainAfterUpgrade(t *testing.T) {
-	upgrade := func(name string, jobs []chainJob, before, after func(*chainSim)) {
-		t.Run(name, func(t *testing.T) {
-			playChain(t, 0, level.Hidden, func(*rand.Rand) []chainJob { return jobs }, func(w *chainSim) {
-				w.pass(time.Minute)
-				before(w)
-				w.try(&fsm.RaiseLevel{Level: level.Newest})
-				w.elect()
-				w.settle()
-				after(w)
-			})
-		})
-	}
-	expire := func(w *chainSim) { // as 0.6.0 does after a quiet week
-		for i := range w.history {
-			w.try(&fsm.DeleteRun{Run: string(w.history[len(w.history)-1-i].id)})
-		}
-	}
-	line := []chainJob{{bucket: 1}, {follows: "a"}}
-	upgrade("quiet", line, expire, func(w *chainSim) { w.wantRuns(1, 1) })
-	upgrade("quiet and edited", line, func(w *chainSim) { expire(w); w.submit(w.job("b")) }, func(w *chainSim) { w.wantRuns(1, 1) })
-	upgrade("quiet diamond", []chainJob{{bucket: 1}, {follows: "a"}, {follows: "a", bucket: 1}, {follows: "bc"}}, expire,
-		func(w *chainSim) { w.change("c"); w.checkContract(false) })
 }
 
 // emptySim has results without files. Runs get no split, which the model cannot play.

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -67,8 +65,7 @@ func (w *chainSim) checkDates(run *chainRun) {
 		return
 	}
 	for _, read := range run.reads {
-		hasEarlier := w.store.Snapshot().Level() == level.Newest && !w.wasUpgraded // lower levels forget a day with its run
-		if w.job(read.job).gives(run.day) && read.day != run.day || read.day > run.day && hasEarlier ||
+		if w.job(read.job).gives(run.day) && read.day != run.day || read.day > run.day && !w.wasUpgraded ||
 			read.shop != "" && read.shop != run.shop {
 			w.t.Errorf("WRONG DAY: run %s for %s %s reads %s for %s %s", run.id, run.day, run.shop, read.id, read.day, read.shop)
 		}
@@ -110,13 +107,9 @@ func (w *chainSim) playFeeds() {
 	}
 	deliver(w.job("b"), feedDays[0])
 	deliver(w.job("c"), feedDays[0])
-	w.wasUpgraded = w.store.Snapshot().Level() < level.Newest
-	upgradeAt := 10 + w.rand.IntN(30)
 	for step := range 50 {
 		j, day := w.jobs[w.rand.IntN(len(w.jobs))], feedDays[w.rand.IntN(min(2+step/5, len(feedDays)))]
 		switch n := w.rand.IntN(24); {
-		case step == upgradeAt:
-			w.try(&fsm.RaiseLevel{Level: level.Newest})
 		case n < 15:
 			deliver(w.jobs[n%5%3], day)
 		case n < 17:

@@ -8,11 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 )
 
-var chainSeeds = flag.Uint64("chain-seeds", 1, "how many histories of each of its ten kinds TestChains plays")
+var chainSeeds = flag.Uint64("chain-seeds", 1, "how many histories of each kind TestChains and TestChainsAfterUpgrade play")
 
 // plainJobs draws jobs that follow each other, and change their result with each input.
 func plainJobs(r *rand.Rand) []chainJob {
@@ -210,31 +209,21 @@ func (w *chainSim) changeTables() {
 // TestChains: in random graphs of jobs, no run mixes versions of an ancestor, and each job catches up or is known not to.
 func TestChains(t *testing.T) {
 	for kind, c := range map[string]struct {
-		level uint32
-		jobs  func(*rand.Rand) []chainJob
-		play  func(*chainSim)
+		jobs func(*rand.Rand) []chainJob
+		play func(*chainSim)
 	}{
-		"faults":  {level.Newest, mixedJobs, func(w *chainSim) { w.disturb(false); w.repair(); w.checkContract(false) }},
-		"losses":  {level.Newest, mixedJobs, func(w *chainSim) { w.disturb(true); w.repair(); w.checkContract(true) }},
-		"level13": {level.Hidden, mixedJobs, func(w *chainSim) { w.disturb(true) }},
-		"upgrade": {level.Hidden, mixedJobs, func(w *chainSim) {
-			w.disturb(false)
-			w.repair()
-			w.pass(time.Minute)
-			w.try(&fsm.RaiseLevel{Level: level.Newest})
-			w.checkContract(false)
-		}},
-		"flood":    {level.Newest, plainJobs, func(w *chainSim) { w.flood("") }},
-		"backfill": {level.Newest, backfilledJobs, func(w *chainSim) { w.backfill(w.rand.IntN(5)) }},
-		"tables":   {level.Newest, dailyJobs, (*chainSim).changeTables},
-		"feeds":    {level.Newest, feedJobs, (*chainSim).playFeeds},
-		"feeds14":  {level.Chains, feedJobs, (*chainSim).playFeeds},
-		"days":     {level.Newest, dailyJobs, (*chainSim).failDay},
+		"faults":   {mixedJobs, func(w *chainSim) { w.disturb(false); w.repair(); w.checkContract(false) }},
+		"losses":   {mixedJobs, func(w *chainSim) { w.disturb(true); w.repair(); w.checkContract(true) }},
+		"flood":    {plainJobs, func(w *chainSim) { w.flood("") }},
+		"backfill": {backfilledJobs, func(w *chainSim) { w.backfill(w.rand.IntN(5)) }},
+		"tables":   {dailyJobs, (*chainSim).changeTables},
+		"feeds":    {feedJobs, (*chainSim).playFeeds},
+		"days":     {dailyJobs, (*chainSim).failDay},
 	} {
 		for seed := range *chainSeeds {
 			t.Run(fmt.Sprint(kind, "-", seed), func(t *testing.T) {
 				t.Parallel()
-				playChain(t, seed, c.level, c.jobs, c.play)
+				playChain(t, seed, c.jobs, c.play)
 			})
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -16,17 +15,15 @@ func TestLostInputDelaysNoOtherDay(t *testing.T) {
 		return []chainJob{{dated: true}, {follows: "a", dayFrom: "a"}}
 	}
 	for name, tt := range map[string]struct {
-		level            uint32
 		nextDay, lookups string
 		wantDays         []string
 	}{
-		"another day":     {level.Newest, "03", "", []string{"01", "02", "03"}},
-		"the same day":    {level.Newest, "02", "", []string{"01", "02"}},
-		"a running total": {level.Newest, "03", "b", []string{"01", "02"}}, // both days would add to the first
-		"below its level": {level.Slices, "03", "", []string{"01", "02"}},
+		"another day":     {"03", "", []string{"01", "02", "03"}},
+		"the same day":    {"02", "", []string{"01", "02"}},
+		"a running total": {"03", "b", []string{"01", "02"}}, // both days would add to the first
 	} {
 		t.Run(name, func(t *testing.T) {
-			playChain(t, 0, tt.level, jobs, func(w *chainSim) {
+			playChain(t, 0, jobs, func(w *chainSim) {
 				checkDays := func(when string, want []string) {
 					var got []string
 					for _, r := range w.runsOf("b") {

@@ -85,8 +85,7 @@ type chainSim struct {
 	nodes   []string // those that are up
 	joined  int
 
-	wasUpgraded bool
-	recording   *bytes.Buffer
+	wasUpgraded bool // it began below the level of slices, where a day is forgotten with its run
 }
 
 func (w *chainSim) job(name string) *chainJob { return w.jobs[name[0]-'a'] }
@@ -99,25 +98,27 @@ func (w *chainSim) note(args ...any) {
 	w.steps = append(w.steps, time.Now().Format("04:05.00 ")+fmt.Sprintln(args...))
 }
 
-// playChain plays a history of some jobs, or of those that newJobs draws.
-func playChain(t *testing.T, seed uint64, logLevel uint32, newJobs func(*rand.Rand) []chainJob, play func(*chainSim)) {
+// runSim gives play a model with an empty log. play starts the first term.
+func runSim(t *testing.T, seed uint64, play func(*chainSim)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &chainSim{byID: map[sheaf.RunID]*chainRun{}, standingSim: &standingSim{
-			t: t, rand: seeded.Rand(seed, 0), store: state.New(new(state.MemoryChunks)), lost: map[sheaf.RunID]bool{},
+			t: t, rand: seeded.Rand(seed, 0), store: state.New(new(state.MemoryChunks)), lost: map[sheaf.RunID]bool{}, stop: func() {},
 		}}
-		if *recordHistories && logLevel < level.Newest {
-			w.recording = new(bytes.Buffer)
-			defer w.saveRecording()
-		}
 		w.machine = fsm.New(w.store)
-		w.startTerm()
 		defer func() {
 			if w.stop(); t.Failed() {
 				t.Log("\n" + strings.Join(w.steps, ""))
 			}
 		}()
-		w.apply(&fsm.Bootstrap{ClusterId: "c"})
-		w.apply(&fsm.RaiseLevel{Level: logLevel})
+		play(w)
+	})
+}
+
+// playChain plays a history of some jobs, or of those that newJobs draws.
+func playChain(t *testing.T, seed uint64, newJobs func(*rand.Rand) []chainJob, play func(*chainSim)) {
+	runSim(t, seed, func(w *chainSim) {
+		w.bootstrap()
+		w.startTerm()
 		w.apply(&fsm.WriteSecret{Namespace: "default", Name: "hook", Sealed: []byte("x")})
 		w.addNode()
 		w.addNode()
@@ -170,10 +171,6 @@ func (w *chainSim) Apply(ctx context.Context, command []byte) (any, uint64, erro
 	before := w.store.Snapshot()
 	reply, index, err := w.memoryLog.Apply(ctx, command)
 	snap := w.store.Snapshot()
-	if w.recording != nil {
-		w.writeLine("entry", command)
-		w.writeLine("digest", snap.Digest())
-	}
 	for x := range snap.AllStanding() {
 		if old := before.Standing("default", x.Name); old != nil && !slices.Equal(old.Skipped, x.Skipped) {
 			w.note("record of", x.Name, x.Skipped[len(x.Skipped)-1].Reason)
@@ -341,10 +338,6 @@ func (w *chainSim) retry(r *chainRun) {
 
 // try proposes a command that the log may reject.
 func (w *chainSim) try(body fsm.Body) bool {
-	if _, ok := body.(*fsm.RaiseLevel); ok && w.recording != nil {
-		w.writeSnapshot()
-		w.writeModel()
-	}
 	_, err := w.term.Propose(w.t.Context(), body)
 	synctest.Wait()
 	w.note(fmt.Sprintf("%T", body), body, err)

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"encoding/json"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -12,16 +11,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // scenarioMonth comes before the days of a scenario. It begins on a Monday.
 const scenarioMonth = "1999-11-"
 
-// TestSliceScenarios plays testdata/slices. A file declares jobs a, b, … and then has the lines that playLine knows.
+// TestSliceScenarios plays testdata/slices. A file declares jobs a, b, … and then has the lines that playLine knows. In place of
+// jobs, the line "upgrade" continues the recording that has the file's name.
 func TestSliceScenarios(t *testing.T) {
 	files, _ := filepath.Glob("testdata/slices/*.txt")
 	if len(files) == 0 {
@@ -35,23 +33,30 @@ func TestSliceScenarios(t *testing.T) {
 			}
 			var jobs []chainJob
 			var lines [][]string
-			logLevel := uint32(level.Newest)
+			var recording string
 			for line := range strings.Lines(string(text)) {
 				switch words := strings.Fields(line); {
 				case len(words) == 0 || words[0] == "#":
-				case words[0] == "before-slices":
-					logLevel = level.Chains
+				case words[0] == "upgrade":
+					recording = strings.TrimSuffix(filepath.Base(file), ".txt")
 				case words[0] == "job":
 					jobs = append(jobs, parseScenarioJob(words[2:]))
 				default:
 					lines = append(lines, words)
 				}
 			}
-			playChain(t, 0, logLevel, func(*rand.Rand) []chainJob { return jobs }, func(w *chainSim) {
-				w.pass(time.Minute)
+			play := func(w *chainSim) {
 				for _, words := range lines {
 					w.playLine(words[0], words[1], words[2:])
 				}
+			}
+			if recording != "" {
+				playAfterUpgrade(t, 0, recording, play)
+				return
+			}
+			playChain(t, 0, func(*rand.Rand) []chainJob { return jobs }, func(w *chainSim) {
+				w.pass(time.Minute)
+				play(w)
 			})
 		})
 	}
@@ -100,12 +105,6 @@ func (w *chainSim) playLine(verb, name string, args []string) {
 	case "recreate":
 		w.writeJob(fsm.WriteStanding_WHAT_DELETE, w.job(name))
 		w.submit(w.job(name))
-	case "upgrade":
-		w.try(&fsm.RaiseLevel{Level: level.Newest})
-	case "run-on":
-		w.startOn(name, args)
-	case "delete-run":
-		w.try(&fsm.DeleteRun{Run: string(w.newest(name, days[0]["day"]).id)})
 	case "use-time":
 		w.submitWith(name, func(job *sheaf.Job) { job.Templated, job.Task.Env["TIME"] = true, "${schedule.time}" })
 	case "match-nothing":
@@ -125,21 +124,6 @@ func (w *chainSim) playLine(verb, name string, args []string) {
 			w.t.Errorf("%s %s: got %q, want %q", verb, name, got, want)
 		}
 	}
-}
-
-// startOn starts a job on any days of its inputs, such as a01 and b02, as the leader of an earlier release could.
-func (w *chainSim) startOn(name string, reads []string) {
-	x := w.standing(name)
-	job := x.Job()
-	for i, read := range reads {
-		job.Inputs[i].Source = sheaf.ResultURL(string(w.newest(read[:1], scenarioMonth+read[1:]).id), "o")
-	}
-	job, _ = w.store.Snapshot().Inherit(job)
-	job, _ = periodic.JobForRun(job, time.Now(), "global")
-	jobJSON, _ := json.Marshal(job)
-	w.apply(&fsm.StartStanding{Namespace: "default", Name: name, Version: x.Version, Run: string(sheaf.NewRunID(name)), JobJson: jobJSON,
-		Data: w.term.Triggers.InputDigests(w.t.Context(), x, job)})
-	w.pass(5 * time.Second)
 }
 
 func (w *chainSim) observeJob(verb, name string) (words []string) {

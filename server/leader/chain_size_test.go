@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/standing"
@@ -23,7 +22,7 @@ func nthDay(n int) sheaf.Params {
 }
 
 func TestPrunerKeepsNewestAndFailedDays(t *testing.T) {
-	playChain(t, 0, level.Newest, feedAndFollower, func(w *chainSim) {
+	playChain(t, 0, feedAndFollower, func(w *chainSim) {
 		ctx, cancel := context.WithCancel(w.t.Context())
 		defer cancel()
 		pruner := &standing.Pruner{Loop: control.NewLoop(w.term.Env)}
@@ -48,7 +47,7 @@ func TestPrunerKeepsNewestAndFailedDays(t *testing.T) {
 }
 
 func TestFullTableRejectsNewDays(t *testing.T) {
-	playChain(t, 0, level.Newest, func(*rand.Rand) []chainJob { return []chainJob{{dated: true}} }, func(w *chainSim) {
+	playChain(t, 0, func(*rand.Rand) []chainJob { return []chainJob{{dated: true}} }, func(w *chainSim) {
 		for n := range sheaf.MaxSlices {
 			w.apply(&fsm.SkipSlice{Namespace: "default", Name: "a", Slice: fsm.NewSliceRecord(nthDay(n), nil)})
 		}

@@ -114,6 +114,13 @@ func (w *standingSim) update(change func()) {
 	change()
 }
 
+// bootstrap names the cluster and raises the level, as a leader does before it starts its loops.
+func (w *standingSim) bootstrap() {
+	term := newTerm(Config{Log: w, Store: w.store})
+	mustPropose(w.t, term, &fsm.Bootstrap{ClusterId: "c"})
+	mustPropose(w.t, term, &fsm.RaiseLevel{Level: level.Newest})
+}
+
 // startTerm begins a term.
 func (w *standingSim) startTerm() {
 	w.term = newTerm(Config{
@@ -288,12 +295,11 @@ func standingHistory(t *testing.T, seed uint64) {
 		skips: map[string][]state.SkippedStart{}, queued: map[string][]*state.Notification{}, delivered: map[string][]*state.Notification{},
 	}
 	w.machine = fsm.New(w.store)
+	w.bootstrap()
 	w.startTerm()
 	defer func() { w.stop() }()
 	node := fmt.Appendf(nil, `{"id":"n","name":"n","attributes":{%q:"%d"},"drivers":[{"name":"mock","healthy":true}],
 		"sources":[{"scheme":"job"},{"scheme":"s3","root":"*"}]}`, level.Attribute, level.Newest)
-	w.apply(&fsm.Bootstrap{ClusterId: "c"})
-	w.apply(&fsm.RaiseLevel{Level: level.Newest})
 	hook := &fsm.WriteSecret{Namespace: "default", Name: "hook", Sealed: []byte("x")}
 	w.apply(hook)
 	w.apply(&fsm.RegisterNode{NodeJson: node, BootId: "1"})

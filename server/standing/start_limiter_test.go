@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -28,6 +29,7 @@ func TestStartLimiter(t *testing.T) {
 				t.Errorf("%v: %v", body, cmp.Or(err, reply.Err))
 			}
 		}
+		apply(&fsm.RaiseLevel{Level: level.Newest})
 		limiter, n := &startLimiter{snapshot: store.Snapshot, hasRunning: func(sheaf.RunID) bool { return false }}, 0
 		expect := func(starts int, want time.Duration) {
 			t.Helper()

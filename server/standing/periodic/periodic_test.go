@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/cron"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -27,7 +28,7 @@ type cluster struct {
 func newCluster(t *testing.T, now time.Time) *cluster {
 	c := &cluster{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), now: now}
 	c.apply(fsm.NewCommand(&fsm.Bootstrap{ClusterId: "c", Region: "here"}))
-	c.apply(fsm.NewCommand(&fsm.RaiseLevel{Level: 2}))
+	c.apply(fsm.NewCommand(&fsm.RaiseLevel{Level: level.Newest}))
 	return c
 }
 
