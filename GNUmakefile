@@ -73,11 +73,12 @@ demo: build ## run a real job on real files and check its result; needs no root
 
 # The tiers of tests. The longest suites come first, so that no core is idle while the last one runs.
 BASIC_SUITES  := ./e2e/run ./e2e/stored ./e2e/rig/harness ./e2e/cmd/mutation ./e2e/rig/plot ./e2e/rig/port ./e2e/cmd/report ./e2e/rig/strictshell
-LONGEST_SUITES := ./e2e ./e2e/cluster ./e2e/regions ./e2e/upgrade ./e2e/operations ./e2e/resume ./e2e/remote ./e2e/ssh \
+LONGEST_SUITES := ./e2e/cluster ./e2e/regions ./e2e/upgrade ./e2e/operations ./e2e/page ./e2e/tasks ./e2e/standing ./e2e/reuse \
+                 ./e2e/nodes ./e2e/resume ./e2e/remote ./e2e/ssh ./e2e/results ./e2e/inputs \
                  ./e2e/jobs ./e2e/buckets ./e2e/containers ./e2e/pipelines ./drivers/containerd ./e2e/pools ./e2e/python
 SYSTEM_SUITES  = $(LONGEST_SUITES) $(filter-out $(BASIC_SUITES) $(LONGEST_SUITES),$(filter ./e2e/% ./server/simtest%,$(PACKAGES)))
 skip_slow      = -skip $(shell awk '$$1 == "$(1)" { gsub("/", "$$/^", $$3); print "^" $$3 "$$" }' e2e/slow-tests | paste -sd '|' -)
-UNIT_TESTS     = ./command ./agent/httpapi ./drivers/wasm ./server $(filter-out $(SYSTEM_SUITES) ./e2e ./e2e/%,$(PACKAGES))
+UNIT_TESTS     = ./command ./agent/httpapi ./drivers/wasm ./server $(filter-out $(SYSTEM_SUITES) ./e2e/%,$(PACKAGES))
 PACKAGES       = $(patsubst $(MODULE)%,.%,$(shell $(GO) list -tags $(TAGS) ./...))
 
 # Tests wait half of their time, so more packages run concurrently than there are cores. Tests of whole clusters get more of the machine:
@@ -174,7 +175,7 @@ $(PAGE_TOOLS): e2e/page/package-lock.json | lint-packages
 	cd e2e/page && npm ci --no-audit --no-fund --ignore-scripts --loglevel=error
 
 pictures: build test-tools ## retake the screenshots of docs/monitoring.md
-	$(AS_ROOT) SHEAF_PICTURES=$(CURDIR)/docs/page $(GO) test $(TEST_FLAGS) -count 1 -run 'TestPage$$' ./e2e
+	$(AS_ROOT) SHEAF_PICTURES=$(CURDIR)/docs/page $(GO) test $(TEST_FLAGS) -count 1 -run 'TestPage$$' ./e2e/page
 
 check: lint-packages generate lint ## format, lint, regenerate, tidy; fail on a dirty tree
 	$(GO) mod tidy
@@ -192,7 +193,7 @@ chains-test: ## check the contract of standing pipelines in 1,000 random histori
 	$(LONG_TEST) -timeout 1h ./server/leader -run TestChains -chain-seeds 125
 
 backfill-test: test-tools ## backfill a year of examples/daily on a real cluster, through faults; uses sudo
-	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e -run TestDailyBackfill -long
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/standing -run TestDailyBackfill -long
 
 CONCURRENT := ./agent ./api ./client/... ./command/... ./data/bucket ./data/cache ./data/output/store ./data/source/s3 \
               ./drivers/exec ./drivers/plugin ./drivers/trace ./userfiles/deps ./internal/network/federation ./internal/network/gossip \
@@ -204,14 +205,15 @@ race-test: system-packages $(TOOLS)/versitygw ## run the concurrent packages, an
 	$(AS_ROOT) tools/private-tmp $(GO) test $(TEST_FLAGS) -count 1 ./e2e/network -agent-race
 
 e2e-single: system-packages ## compare the drivers, with one partition per file, and fetch 70,000 files; takes minutes
-	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run 'TestDriversAgree|TestLargeLogs|TestArbitraryFileNames' ./e2e -long
+	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run 'TestDriversAgree|TestLargeLogs|TestArbitraryFileNames' \
+	  ./e2e/tasks ./e2e/results ./e2e/inputs -long
 
 e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them, resume 100 histories of a bucket, and list a real SeaweedFS; needs micromamba
-	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e -long
+	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e/results -long
 	$(AS_ROOT) $(LONG_TEST) -timeout 60m -run 'TestOracle|TestDirectHistories' ./e2e/buckets -long
 	$(AS_ROOT) e2e/pools/with-conda weed seaweedfs=4.18 $(LONG_TEST) -tags $(TAGS),seaweedfs -timeout 30m ./e2e/buckets -run SeaweedFS
 e2e-table: system-packages $(TOOLS)/versitygw ## split a table of 5 GiB; takes minutes and 16 GB of disk
-	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e -long
+	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e/inputs -long
 
 recipes-test: system-packages ## follow docs/recipes.md with the real programs, from Debian and conda-forge; needs micromamba
 	$(AS_ROOT) e2e/operations/with-real-programs $(LONG_TEST) -timeout 30m ./e2e/operations -run 'TestRecipes|TestRealJobs|TestOneLiners'
@@ -238,7 +240,7 @@ safety-test: system-packages ## check in 2,200 random histories that agent run d
 
 pool-test: system-packages ## test SSH, Slurm, Apptainer and Kubernetes at full length; needs micromamba
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/pools ./e2e/ssh -long
-	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e -run TestResultsOutliveTransientClients -long
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/nodes -run TestResultsOutliveTransientClients -long
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/operations -run '(TestRecipes|TestOneLiners)/^(ssh|slurm)$$' -long
 	$(AS_ROOT) e2e/pools/with-conda apptainer apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./drivers/containerexec
 	$(AS_ROOT) e2e/pools/with-conda apptainer apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./e2e/pools -run Apptainer
@@ -268,7 +270,7 @@ bench-kubernetes: kubernetes-tools ## compare -on kubernetes with an Indexed Job
 wasm-python-test: ## build CPython for WebAssembly, and run its example locally and on a cluster; takes ten minutes the first time
 	tools/install-missing python:tabulate=python3-tabulate
 	e2e/wasm-python $(TOOLS)/wasm-python
-	SHEAF_TEST_WASM_PYTHON=$(abspath $(TOOLS)/wasm-python) $(LONG_TEST) -tags $(TAGS),wasmpython ./e2e -run TestWasmPython
+	SHEAF_TEST_WASM_PYTHON=$(abspath $(TOOLS)/wasm-python) $(LONG_TEST) -tags $(TAGS),wasmpython ./e2e/tasks -run TestWasmPython
 
 python-test: system-packages ## install the Python package from a wheel and from Git, and follow its page on every target and in Jupyter; run 500 jobs of Snakemake
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/python -long

@@ -120,7 +120,7 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^job (logs -f|status -watch) `,          // the run has ended
 	`^job results -parti(al|tion) .*-failed`, // there are no failed attempts
 	`^run -(unordered|q) `,                   // the tasks end in order, and there is no terminal
-	// -ui prints an address to stderr; see TestRunServesPage in e2e.
+	// -ui prints an address to stderr; see TestRunServesPage in e2e/page.
 	`^run -ui (data/|-- )`,
 	// -with and -ignore show in the next run with -resume, and -resume needs an earlier run.
 	`^run (-(with|ignore) more data/|-resume -dry-run )`,

@@ -1,4 +1,4 @@
-// Finds the failed and missing days of the daily example, and why its join is blocked. e2e/daily_test.go has set that up.
+// Finds the failed and missing days of the daily example, and why its join is blocked. TestDailyPipeline has set that up.
 import assert from 'node:assert/strict';
 import { PAGE, browser, open, pageErrors } from './browser.mjs';
 

@@ -1,0 +1,104 @@
+package nodes
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/jobtest"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// mountTmpfs returns the directory of a new in-memory file system.
+func mountTmpfs(t *testing.T, mib int) (dir string) {
+	t.Helper()
+	needs.Root(t)
+	dir = t.TempDir()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", mib)); err != nil {
+		t.Fatalf("mount a file system of %d MiB: %v", mib, err)
+	}
+	t.Cleanup(func() {
+		if err := unix.Unmount(dir, 0); err != nil {
+			t.Errorf("unmount %s: %v", dir, err)
+		}
+	})
+	return dir
+}
+
+// TestClientDiskGC: when a client's disk exceeds its limit, the oldest finished runs are deleted with their outputs,
+// only as many as necessary. Newer runs and those in progress are untouched.
+func TestClientDiskGC(t *testing.T) {
+	t.Parallel()
+	// All runs together fit on the disk, in case deletion is late. Three of them and the live one fill a third of it.
+	const disk, full, outputMiB, runs = 96, 33, 8, 7 // MiB, percent, MiB, and number of runs
+	dir := mountTmpfs(t, disk)
+	server := harness.StartAgent(t, harness.Config{Name: "server", Body: harness.ServerBlock(`retention { least = "1ms" }`)})
+	gc := fmt.Sprintf("gc {\n disk_usage = %d\n interval = \"200ms\"\n}", full)
+	harness.StartAgent(t, harness.Config{
+		Name: "worker", DataDir: dir, Join: []string{server.GossipAddress()},
+		Body: harness.ClientBlock(jobtest.ExecOnly, `resources { disk = "1GiB" }`, gc),
+	})
+	gate := filepath.Join(t.TempDir(), "gate")
+	writerJob := func(name string, n int) string {
+		script := fmt.Sprintf(
+			"if [ $SHEAF_PARTITION_INDEX = 1 ]; then %s; fi; head -c %d /dev/zero > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX",
+			jobtest.WaitForFile(gate), outputMiB<<20)
+		return jobspec(t, jobtest.ShellJob(name, n, script, "output \"out\" {\n path = \"/out\"\n }\n"))
+	}
+	server.MustRun("job", "run", "-q", "-detach", "-id", "live", writerJob("live", 2))
+	harness.WaitFor(t, "the live run has an output", func() bool {
+		return len(server.Partitions("live")) == 2 && server.Partitions("live")[0].State == sheaf.PartitionSucceeded
+	})
+	var all []string
+	for i := range runs {
+		id := fmt.Sprintf("r%d", i)
+		all = append(all, id)
+		server.MustRun("job", "run", "-q", "-id", id, writerJob(id, 1))
+	}
+	remaining := func() (list []string) {
+		for _, id := range strings.Fields(server.MustRun("job", "list", "-q")) {
+			if id != "live" {
+				list = append(list, id)
+			}
+		}
+		slices.Sort(list)
+		return list
+	}
+	harness.WaitFor(t, "the disk usage is below the limit", func() bool {
+		var st unix.Statfs_t
+		if err := unix.Statfs(dir, &st); err != nil {
+			t.Fatal(err)
+		}
+		return st.Blocks-st.Bfree <= st.Blocks*full/100
+	})
+	// At most three of seven runs of 8 MiB fit into a third of 96 MiB, next to the live one.
+	got := remaining()
+	if len(got) == 0 || len(got) > 3 || !slices.Equal(got, all[runs-len(got):]) {
+		t.Errorf("got runs %v, want the newest", got)
+	}
+	write(t, gate, "")
+	server.MustRun("job", "wait", "live")
+	harness.WaitFor(t, "no directories of executions are left", func() bool {
+		entries, err := os.ReadDir(filepath.Join(dir, "client", "work"))
+		return err == nil && len(entries) == 0
+	})
+	for run, files := range map[string]int{"live": 2, got[len(got)-1]: 1} {
+		out := filepath.Join(t.TempDir(), "out")
+		server.MustRun("job", "results", "-o", out, run)
+		for i := range files {
+			if info, err := os.Stat(filepath.Join(out, "outputs", "out", fmt.Sprint(i))); err != nil || info.Size() != outputMiB<<20 {
+				t.Errorf("output %d of %s: got %v, %v, want the complete file", i, run, info, err)
+			}
+		}
+	}
+	if r := server.Run("job", "status", "r0"); r.Code == 0 || !strings.Contains(r.Stderr, "r0") {
+		t.Errorf("the oldest run: got exit code %d, want a failure and the expected message\n%s%s", r.Code, r.Stdout, r.Stderr)
+	}
+}

@@ -1,0 +1,2 @@
+// Package nodes tests servers and clients: starting, draining, losing and restoring them, transient clients, and quotas.
+package nodes

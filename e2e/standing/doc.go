@@ -1,0 +1,2 @@
+// Package standing tests standing jobs: schedules, triggers, backfills and notifications.
+package standing
