@@ -37,7 +37,7 @@ AS_ROOT = sudo env SHEAF_TEST_ALL=1 $(TEST_ENV) PATH="$$PATH" GOFLAGS="$$GOFLAGS
 endif
 LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
-.PHONY: help version build demo test test-system test-launchers test-consensus explore test-all test-suites current-test check lint generate command-reference time-zones pictures
+.PHONY: help version build demo test test-system test-launchers test-consensus explore test-all test-suites test-changed current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test backfill-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
 .PHONY: kubernetes-tools everywhere-test test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs bench-regions wasm-python-test site
@@ -286,6 +286,9 @@ SEED ?= 1
 TIME ?= 30m
 mutation-test: ## list changes of the lines since BASE that their package's tests miss; PATHS, SEED and TIME choose the sample
 	env $(TEST_ENV) $(GO) run ./e2e/cmd/mutation -base $(BASE) -seed $(SEED) -time $(TIME) -test-flags '$(TEST_FLAGS)' $(PATHS)
+
+test-changed: ## run the slow tests and campaigns for the files that differ from BASE; DRY=1 only prints them
+	@DRY='$(DRY)' tools/test-changed '$(BASE)'
 
 ipfs-test: system-packages ## make thumbnails of 10,000 images from a real Kubo, and count the requests; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/jobs -long -run TestThumbnailsOfCID
