@@ -25,6 +25,7 @@ contents:
   - {dst: /etc/sheaf.d, type: dir, packager: deb, file_info: {mode: 0700}}
   - {src: sheaf.hcl, dst: /etc/sheaf.d/sheaf.hcl, type: config|noreplace}
   - {src: docs, dst: /usr/share/doc/sheaf/docs, type: tree}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/sheaf/CHANGELOG.md}
   - {src: "man/*", dst: /usr/share/man/man1/}
   - {src: completion/agent, dst: /usr/share/bash-completion/completions/agent}
   - {src: completion/sheaf, dst: /usr/share/bash-completion/completions/sheaf}

@@ -97,8 +97,8 @@ func TestNoDrawers(t *testing.T) {
 func TestTopLevel(t *testing.T) {
 	known := map[string]bool{}
 	for _, n := range strings.Fields(`agent api client command data docs drivers e2e examples internal jobspec launch packaging python
-		resume server sheaf tools ui .ci .github main.go go.mod go.sum GNUmakefile README.md ARCHITECTURE.md RATIONALE.md CONTRIBUTING.md
-		SECURITY.md LICENSE .gitignore .golangci.yml`) {
+		resume server sheaf tools ui userfiles .ci .github main.go go.mod go.sum GNUmakefile README.md ARCHITECTURE.md RATIONALE.md
+		CONTRIBUTING.md CHANGELOG.md SECURITY.md LICENSE .gitignore .golangci.yml`) {
 		known[n] = true
 	}
 	_, files := tracked(t)
