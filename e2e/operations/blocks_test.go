@@ -2,6 +2,7 @@ package operations
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -19,35 +20,42 @@ import (
 // home is the reader's directory.
 const home = "/root/"
 
-// actionFor returns the action for a block, which depends on its content.
-func (r *reader) actionFor(b block) func(i int) {
+// follow does what a block says, which depends on its content.
+func (r *reader) follow(i int) error {
+	b := r.blocks[i]
 	switch b.kind {
 	case "text":
-		return r.checkOutput
+		return r.checkOutput(i)
 	case "sh":
-		if words := strings.Fields(b.text); words[0] == "make" || words[0] == "go" {
-			return r.runInCheckout
+		if b.needsCheckout() {
+			return r.runInCheckout(i)
 		}
-		return r.runCommands
+		return r.runCommands(i)
 	case "yaml", "python":
-		return r.writeFile
+		return r.writeFile(i)
 	case "json":
 		if strings.Contains(b.text, `"task": {`) {
-			return r.runJob
+			return r.runJob(i)
 		}
-		return r.checkReply
+		return r.checkReply(i)
 	case "hcl":
 		top := topLevelNames(b.text)
 		switch {
 		case slices.Contains(top, "job"):
-			return r.runJob
+			return r.runJob(i)
 		case slices.Contains(top, "pool"), strings.Contains(b.text, "policy = ") || strings.Contains(b.text, "capabilities = "):
-			return r.writeFile
+			return r.writeFile(i)
 		case len(top) > 0:
-			return func(i int) { r.startWithConfig(r.blocks[i]) }
+			return r.startWithConfig(b.text)
 		}
 	}
-	return nil
+	return fmt.Errorf("unknown kind of example:\n%s", b.text)
+}
+
+// needsCheckout reports whether a block has commands for a clone of the repository.
+func (b block) needsCheckout() bool {
+	words := strings.Fields(b.text)
+	return b.kind == "sh" && (words[0] == "make" || words[0] == "go")
 }
 
 // topLevelNames returns the names of the outermost blocks and arguments.
@@ -67,27 +75,26 @@ func topLevelNames(content string) (names []string) {
 }
 
 // writeFile writes a block to the file that the page names; later commands or jobs must use it.
-func (r *reader) writeFile(i int) {
+func (r *reader) writeFile(i int) error {
 	b := r.blocks[i]
 	namesFile := func(later block) bool { return later.kind == "hcl" && strings.Contains(later.text, b.file) }
 	if b.file == "" || !r.mentionedLater(i, b.file) && !slices.ContainsFunc(r.blocks[i+1:], namesFile) {
-		r.s.t.Errorf("%s:%d: the preceding paragraph names no file that later commands use", b.page, b.line)
-		return
+		return errors.New("the preceding paragraph names no file that later commands use")
 	}
 	r.s.write(r.machine+home+b.file, b.text)
+	return nil
 }
 
 // runJob runs a job until it ends, or leaves that to the page's commands if they use its file. Every output must then have
 // files.
-func (r *reader) runJob(i int) {
+func (r *reader) runJob(i int) error {
 	b := r.blocks[i]
 	name, outputs := jobNames(b)
 	if b.file != "" {
 		if !r.mentionedLater(i, " run "+b.file) && !r.mentionedLater(i, "job run -local "+b.file) {
-			r.s.t.Errorf("%s:%d: no later command runs %s", b.page, b.line, b.file)
+			return fmt.Errorf("no later command runs %s", b.file)
 		}
-		r.writeFile(i)
-		return
+		return r.writeFile(i)
 	}
 	path := name + "." + b.kind
 	r.s.write(r.machine+home+path, b.text)
@@ -95,14 +102,14 @@ func (r *reader) runJob(i int) {
 	result := fmt.Sprintf("results/%d", r.results)
 	out, err := r.s.output(r.machine, fmt.Sprintf("agent job run %s -o %s", path, result))
 	if err != nil {
-		r.s.t.Errorf("%s:%d: job %q: %v\n%s\n--- printed\n%s", b.page, b.line, name, err, b.text, out)
-		return
+		return fmt.Errorf("job %q: %w\n%s\n--- printed\n%s", name, err, b.text, out)
 	}
 	for _, o := range outputs {
 		if files, _ := filepath.Glob(r.s.path(r.machine + home + result + "/outputs/" + o + "/*")); len(files) == 0 {
-			r.s.t.Errorf("%s:%d: job %q: the output %s is empty\n%s", b.page, b.line, name, o, out)
+			return fmt.Errorf("job %q: the output %s is empty\n%s", name, o, out)
 		}
 	}
+	return nil
 }
 
 // jobNames returns the names of a job and its outputs.
@@ -144,16 +151,15 @@ client {
 // startWithConfig starts an agent with a configuration, replacing the running one. The data directory is named after the
 // machine: an agent kills the leftovers of an earlier one with the same directory, and machines see each other's
 // processes.
-func (r *reader) startWithConfig(b block) {
+func (r *reader) startWithConfig(config string) error {
 	r.s.write(r.machine+"/root/base.hcl", baseConfig)
-	r.s.write(r.machine+"/etc/sheaf.d/agent.hcl", b.text)
+	r.s.write(r.machine+"/etc/sheaf.d/agent.hcl", config)
 	r.s.write(r.machine+"/root/own.hcl", fmt.Sprintf("data_dir = %q\n", "/var/lib/"+r.machine))
-	r.start("agent start -config /root/base.hcl -config /etc/sheaf.d -config /root/own.hcl")
+	return r.start("agent start -config /root/base.hcl -config /etc/sheaf.d -config /root/own.hcl")
 }
 
 // start starts an agent, replacing the running one and its data, and waits until it is ready.
-func (r *reader) start(agent string) {
-	r.s.t.Helper()
+func (r *reader) start(agent string) error {
 	out, err := r.s.output(r.machine, fmt.Sprintf(`
 		if systemctl is-active agent 2>/dev/null; then systemctl stop agent; fi
 		rm -rf /var/lib/%s
@@ -167,8 +173,9 @@ func (r *reader) start(agent string) {
 		}
 		until ready; do systemctl is-active agent || { cat /run/units/agent.log; exit 1; }; sleep 0.1; done`, r.machine, agent))
 	if err != nil {
-		r.s.t.Fatalf("%s: %q: %v\n%s", r.machine, agent, err, out)
+		return fmt.Errorf("%s: %q: %w\n%s", r.machine, agent, err, out)
 	}
+	return nil
 }
 
 var (
@@ -179,27 +186,32 @@ var (
 
 // runCommands types the page's commands. All must succeed, except lines for which the page gives an exit code. An agent
 // or a launcher that runs until stopped gets its own terminal.
-func (r *reader) runCommands(i int) {
+func (r *reader) runCommands(i int) error {
 	b := r.blocks[i]
 	r.printed = ""
 	script := ""
-	flush := func() {
+	flush := func() error {
 		if script == "" {
-			return
+			return nil
 		}
 		out, err := r.s.output(r.machine, script)
 		if err != nil {
-			r.s.t.Fatalf("%s:%d, %q: %v\n%s\n--- printed\n%s", b.page, b.line, b.section, err, b.text, out)
+			return fmt.Errorf("%w\n%s\n--- printed\n%s", err, b.text, out)
 		}
 		r.s.t.Logf("%s:%d\n%s", b.page, b.line, strings.TrimSpace(out))
 		r.printed += out
 		script = ""
+		return nil
 	}
 	for line := range strings.Lines(b.text) {
 		line = strings.TrimSuffix(line, "\n")
 		if agent := agentCommand.FindString(line); agent != "" {
-			flush()
-			r.start(strings.TrimSpace(agent))
+			if err := flush(); err != nil {
+				return err
+			}
+			if err := r.start(strings.TrimSpace(agent)); err != nil {
+				return err
+			}
 		} else if launcher := poolCommand.FindString(line); launcher != "" {
 			r.s.write(r.machine+"/etc/systemd/system/launcher.service", "[Service]\nExecStart=env HOME=/root "+launcher+"\n")
 			script += "systemctl start launcher\n"
@@ -209,22 +221,28 @@ func (r *reader) runCommands(i int) {
 			script += line + "\n"
 		}
 	}
-	flush()
+	if err := flush(); err != nil {
+		return err
+	}
 	rejected := strings.Contains(r.printed, `"code":"`) && strings.Contains(r.printed, `"title":"`)
 	if expected := i+1 < len(r.blocks) && r.blocks[i+1].kind == "json"; rejected && !expected {
-		r.s.t.Errorf("%s:%d: a request was rejected: %s", b.page, b.line, r.printed)
+		return fmt.Errorf("a request was rejected: %s", r.printed)
 	}
+	return nil
 }
 
-// checkOutput checks a block of text that directly follows commands: they must have printed it.
-func (r *reader) checkOutput(i int) {
+// showsOutput reports whether a block is text that directly follows commands, and is more than an illustration.
+func (r *reader) showsOutput(i int) bool {
 	b := r.blocks[i]
-	if i == 0 || r.blocks[i-1].kind != "sh" || !b.follows(r.blocks[i-1]) || slices.Contains(r.varying, b.section) {
-		return
+	return b.kind == "text" && i > 0 && r.blocks[i-1].kind == "sh" && b.follows(r.blocks[i-1]) && !slices.Contains(r.varying, b.section)
+}
+
+// checkOutput checks a block of text that shows output: the commands before it must have printed it.
+func (r *reader) checkOutput(i int) error {
+	if b := r.blocks[i]; r.showsOutput(i) && !matchesOutput(b.text, r.printed) {
+		return fmt.Errorf("the page shows\n%s\nbut the commands printed\n%s", b.text, r.printed)
 	}
-	if !matchesOutput(b.text, r.printed) {
-		r.s.t.Errorf("%s:%d: the page shows\n%s\nbut the commands printed\n%s", b.page, b.line, b.text, r.printed)
-	}
+	return nil
 }
 
 // matchesOutput compares output with what a page shows, in which … stands for any text. Durations may differ.
@@ -236,10 +254,11 @@ func matchesOutput(shown, printed string) bool {
 }
 
 // checkReply checks a block that shows the output of the commands before it.
-func (r *reader) checkReply(i int) {
+func (r *reader) checkReply(i int) error {
 	if b := r.blocks[i]; !equalJSON(b.text, r.printed) {
-		r.s.t.Errorf("%s:%d: want\n%s\ngot\n%s", b.page, b.line, b.text, r.printed)
+		return fmt.Errorf("got\n%s\nwant\n%s", r.printed, b.text)
 	}
+	return nil
 }
 
 // checkoutCommands maps the commands for a checkout to what the test runs instead. For commands that take minutes or run this
@@ -252,7 +271,7 @@ var checkoutCommands = []struct{ command, stead string }{
 }
 
 // runInCheckout runs the commands for a checkout.
-func (r *reader) runInCheckout(i int) {
+func (r *reader) runInCheckout(i int) error {
 	b := r.blocks[i]
 	for line := range strings.Lines(b.text) {
 		line, _, _ = strings.Cut(line, "#")
@@ -265,15 +284,15 @@ func (r *reader) runInCheckout(i int) {
 			}
 		}
 		if substitute == "" {
-			r.s.t.Errorf("%s:%d: unknown command %q: add it to checkoutCommands", b.page, b.line, line)
-			continue
+			return fmt.Errorf("unknown command %q: add it to checkoutCommands", line)
 		}
 		cmd := exec.Command("sh", "-ec", substitute)
 		cmd.Dir = "../.."
 		if out, err := cmd.CombinedOutput(); err != nil {
-			r.s.t.Errorf("%s:%d: %s, run as %s: %v\n%s", b.page, b.line, line, substitute, err, out)
+			return fmt.Errorf("%s, run as %s: %w\n%s", line, substitute, err, out)
 		}
 	}
+	return nil
 }
 
 // insertWaits puts commands before the lines of examples that begin with their keys. Their output is discarded.

@@ -3,5 +3,5 @@
 // on a machine of its own. A machine is a set of namespaces with its own /etc, /var/lib, /run and so on. The agents,
 // containerd, the containers and their communication are real. Stand-ins replace systemctl, ssh and scp (testdata), the
 // programs and files named in examples (testdata/pages), and the outside world: a registry, web servers, an IPFS gateway,
-// buckets.
+// buckets. The manual of the last release is read from the Git history, and tested in the same way.
 package operations

@@ -31,14 +31,20 @@ func (b block) follows(previous block) bool {
 const examplesDir = "../../examples/"
 
 // pages returns all documentation for users and contributors.
-func pages(t testing.TB) (files []string) {
+func (e edition) pages(t testing.TB) (files []string) {
 	t.Helper()
 	for _, pattern := range []string{"../../*.md", "../../docs/*.md", examplesDir + "*/README.md"} {
-		found, err := filepath.Glob(pattern)
+		found, err := filepath.Glob(e.path(pattern))
 		if err != nil {
 			t.Fatal(err)
 		}
-		files = append(files, found...)
+		for _, path := range found {
+			file, err := filepath.Rel(e.dir, path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			files = append(files, file)
+		}
 	}
 	if len(files) < 15 {
 		t.Fatalf("got pages %v, want at least 15", files)
@@ -146,7 +152,7 @@ func isGuide(t *testing.T, file string) bool {
 // TestExamplesAreAsTyped: what only a test needs belongs in its setup.
 func TestExamplesAreAsTyped(t *testing.T) {
 	scaffolding := regexp.MustCompile(`> */dev/null|& *sleep |(?m)^sleep |until .*; do sleep`)
-	for _, file := range pages(t) {
+	for _, file := range current.pages(t) {
 		blocks, _ := readPage(t, file)
 		for _, b := range blocks {
 			if found := scaffolding.FindString(b.text); b.kind == "sh" && found != "" {
@@ -158,7 +164,7 @@ func TestExamplesAreAsTyped(t *testing.T) {
 
 // TestGuidesBeginWithExamples: the first section of a guide that has any blocks has an example with its output.
 func TestGuidesBeginWithExamples(t *testing.T) {
-	for _, file := range pages(t) {
+	for _, file := range current.pages(t) {
 		if !isGuide(t, file) || slices.Contains([]string{"recipes", "other-tools"}, machineName(file)) { // these are collections
 			continue
 		}

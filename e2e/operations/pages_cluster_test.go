@@ -2,7 +2,7 @@ package operations
 
 // clusterPages has the setups of the pages for operators.
 var clusterPages = map[string]pageSetup{
-	"pools": {swap: func(*site) [2]string { return [2]string{"-idle 5s", "-idle 1s"} },
+	"pools": {swap: [2]string{"-idle 5s", "-idle 1s"},
 		after: map[string]string{"Standing pools": `timeout 20 sh -c 'until [ -e /run/squeue-called ]; do sleep 0.1; done'
 			systemctl is-active launcher; systemctl stop launcher`}},
 	"acl": {after: map[string]string{"Policies": "agent acl token list | grep -w ci",

@@ -7,7 +7,7 @@ var referencePages = map[string]pageSetup{
 	"agent": {},
 	"api": {waits: map[string]string{"curl -fsS localhost:7610/v1/job/squares-1/stdout": "agent job wait squares-1"},
 		after: map[string]string{"The HTTP API": "grep -x 3,succeeded,0,9 results.csv && grep -x 16 4.txt"}},
-	"http": {agent: "agent start -config /etc/sheaf.d", swap: func(*site) [2]string { return [2]string{"10.20.0.11", "127.0.0.1"} },
+	"http": {agent: "agent start -config /etc/sheaf.d", swap: [2]string{"10.20.0.11", "127.0.0.1"},
 		before: map[string]string{
 			"How do I submit a job by HTTP, with a token?": `agent acl policy apply first first.hcl
 				export TOKEN=$(agent acl token create -name first -policy first -q); cp /var/lib/sheaf/keys/ca.pem .`,

@@ -1,7 +1,5 @@
 package operations
 
-import "strings"
-
 // remotePages has the setups of the pages about other machines, buckets and drivers.
 var remotePages = map[string]pageSetup{
 	"ssh-and-slurm": {varying: []string{"From your laptop"},
@@ -18,8 +16,5 @@ var remotePages = map[string]pageSetup{
 	"drivers": {example: true,
 		before: map[string]string{"Software": "cd project"},
 		after:  map[string]string{"Software": "cd"},
-		swap: func(s *site) [2]string {
-			return [2]string{"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae",
-				strings.Fields(s.run("drivers", "sha256sum example"))[0]}
-		}},
+		lookup: [2]string{"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae", "sha256sum example"}},
 }

@@ -1,11 +1,10 @@
 package operations
 
 // enableClient and enableServer add to a page's block what `agent cluster init` would set.
-func enableClient(*site) [2]string {
-	return [2]string{"client {\n", "client {\nenabled = true\ndrivers = [\"exec\"]\n"}
-}
-
-func enableServer(*site) [2]string { return [2]string{"server {\n", "server {\nenabled = true\n"} }
+var (
+	enableClient = [2]string{"client {\n", "client {\nenabled = true\ndrivers = [\"exec\"]\n"}
+	enableServer = [2]string{"server {\n", "server {\nenabled = true\n"}
+)
 
 // standingPages has the setups of the pages about standing jobs.
 var standingPages = map[string]pageSetup{

@@ -8,7 +8,7 @@ var startPages = map[string]pageSetup{
 	}},
 	"install": {after: map[string]string{"A single machine": "agent job run -image busybox:1.36 -- true"}},
 	// The test builds the module, because a machine's Go would first compile its whole library.
-	"example-wasm": {swap: func(*site) [2]string { return [2]string{"go build -o task.wasm main.go", "mv /opt/task.wasm ."} },
+	"example-wasm": {swap: [2]string{"go build -o task.wasm main.go", "mv /opt/task.wasm ."},
 		after: map[string]string{"WebAssembly": "cp task.wasm python.wasm && mkdir lib && agent job validate python.hcl"}},
 	"example-thumbnails": {after: map[string]string{
 		"Thumbnails": "diff -r result/outputs from-flags/outputs && identify result/outputs/thumbs/image1.jpg | grep 100x75",

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,15 +15,17 @@ import (
 )
 
 // pageSetup is the environment of a page's reader. testdata/pages creates the files and programs that the examples name.
+// Write setups, builds and copies as literals: after a release, readEdition reads them from its source.
 type pageSetup struct {
-	agent   string                  // the command that runs the agent when the reader starts
-	example bool                    // the same, with the last configuration of docs/agent.md
-	before  map[string]string       // commands to run before a section, by its heading
-	after   map[string]string       // commands that must succeed after it
-	waits   map[string]string       // commands to run before a line, by its beginning: a person types slowly enough without them
-	swap    func(s *site) [2]string // text on the page, and its replacement, for values that change each time
-	varying []string                // the sections whose output is only an illustration
-	skipped string                  // the section that e2e/kubernetes follows
+	agent   string            // the command that runs the agent when the reader starts
+	example bool              // the same, with the last configuration of docs/agent.md
+	before  map[string]string // commands to run before a section, by its heading
+	after   map[string]string // commands that must succeed after it
+	waits   map[string]string // commands to run before a line, by its beginning: a person types slowly enough without them
+	swap    [2]string         // text on the page, and its replacement
+	lookup  [2]string         // text on the page that changes each time, and a command that prints its replacement as the first word
+	varying []string          // the sections whose output is only an illustration
+	skipped string            // the section that e2e/kubernetes follows
 }
 
 // pageSetups has the pages that need an environment. All others start on a machine with only the binary.
@@ -35,8 +38,11 @@ var pageSetups = func() map[string]pageSetup {
 	return all
 }()
 
-// builds are the programs that machines get: the Go package to build, by machine and path.
-var builds = map[string]struct{ pkg, goos, goarch string }{
+// program is a Go package with one file, main.go, and the platform to build it for.
+type program struct{ pkg, goos, goarch string }
+
+// builds are the programs that machines get, by machine and path.
+var builds = map[string]program{
 	"drivers/root/square.wasm":   {"./testdata/task", "wasip1", "wasm"},
 	"example-wasm/opt/task.wasm": {examplesDir + "wasm", "wasip1", "wasm"},
 	"drivers/root/example":       {"../../drivers/plugin/example", "linux", ""},
@@ -54,48 +60,62 @@ var copies = map[string]string{
 	"install/etc/systemd/system/sheaf.service":          "../../packaging/sheaf.service",
 }
 
+// edition is the manual of one commit, with the setups of its pages.
+type edition struct {
+	dir    string // this package's directory in that commit; all other paths are relative to it
+	setups map[string]pageSetup
+	builds map[string]program
+	copies map[string]string
+}
+
+// current is the manual of this tree.
+var current = edition{dir: ".", setups: pageSetups, builds: builds, copies: copies}
+
+func (e edition) path(file string) string { return filepath.Join(e.dir, file) }
+
+// hasOwnTest reports whether a page is left to another test: one of this package, or of e2e/python, kubernetes or pools.
+func hasOwnTest(file string) bool {
+	return slices.Contains([]string{guideFile, regionsFile, ownCAFile, recipesFile}, file) ||
+		slices.Contains([]string{"python.md", "pods.md", "kubernetes.md"}, filepath.Base(file))
+}
+
+// readerPages returns the pages that a reader follows on one machine.
+func (e edition) readerPages(t testing.TB) []string {
+	t.Helper()
+	return slices.DeleteFunc(e.pages(t), func(f string) bool {
+		// These have no examples, and would share their machines with docs/security.md and README.md.
+		isNamesake := filepath.Base(f) == "SECURITY.md" || strings.HasSuffix(f, "docs/README.md")
+		return isNamesake || hasOwnTest(f)
+	})
+}
+
 // TestPages tests every page except the guides and the recipes as a reader would use it: it runs each job, starts an agent with each
 // configuration, and types each command, in the order of the page. The content of an example determines its kind.
 func TestPages(t *testing.T) {
-	files := slices.DeleteFunc(pages(t), func(f string) bool {
-		// These have no examples, and would share their machines with docs/security.md and README.md.
-		isNamesake := filepath.Base(f) == "SECURITY.md" || strings.HasSuffix(f, "docs/README.md")
-		return isNamesake || f == guideFile || f == regionsFile || f == ownCAFile || f == recipesFile ||
-			slices.Contains([]string{"python.md", "pods.md", "kubernetes.md"}, filepath.Base(f)) // see e2e/python, kubernetes and pools
-	})
-	var machines []machine
-	for i, f := range files {
-		machines = append(machines, machine{machineName(f), "10.20.0." + string(rune('0'+i/10+1)) + string(rune('0'+i%10))})
-	}
-	for name := range pageSetups {
-		if !slices.ContainsFunc(machines, func(m machine) bool { return m.name == name }) {
+	files := current.readerPages(t)
+	for name := range current.setups {
+		if !slices.ContainsFunc(files, func(f string) bool { return machineName(f) == name }) {
 			t.Errorf("there is no page %q", name)
 		}
 	}
+	followPages(t, files, func(t *testing.T, file string) *reader { return newReader(t, current, file) })
+}
+
+// followPages has a reader follow each page, in a subtest and on a machine of its own.
+func followPages(t *testing.T, files []string, open func(t *testing.T, file string) *reader) {
+	var machines []machine
+	for i, f := range files {
+		machines = append(machines, machine{machineName(f), "10.20.0." + strconv.Itoa(10+i)})
+	}
 	s := newSite(t, machines)
 	startServices(s)
-	for path, b := range builds {
-		env := []string{"GOOS=" + b.goos}
-		if b.goarch != "" {
-			env = append(env, "GOARCH="+b.goarch)
-		}
-		if err := harness.Build(s.path(path), b.pkg, env...); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for path, from := range copies {
-		b, err := os.ReadFile(from)
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.write(path, string(b))
-	}
 	for _, file := range files {
 		t.Run(pageName(file), func(t *testing.T) {
 			t.Parallel()
 			own := *s
 			own.t = t
-			r := newReader(&own, file)
+			r := open(t, file)
+			r.s = &own
 			defer func() {
 				if t.Failed() {
 					t.Log(own.logs())
@@ -121,25 +141,52 @@ func machineName(file string) string {
 // reader follows a page on a machine.
 type reader struct {
 	pageSetup
-	s       *site
-	machine string
-	blocks  []block
-	printed string // by the last commands
-	results int    // number of downloaded results
+	s        *site
+	machine  string
+	blocks   []block
+	script   string             // from testdata/pages
+	config   string             // of the agent that runs when the reader starts
+	project  string             // the directory of an example, which becomes the reader's
+	files    map[string]string  // their sources, by path on the machine
+	programs map[string]program // by path on the machine
+	changes  []breakingChange
+	printed  string // by the last commands
+	results  int    // number of downloaded results
 }
 
-func newReader(s *site, file string) *reader {
-	s.t.Helper()
-	r := &reader{s: s, machine: machineName(file)}
-	r.pageSetup = pageSetups[r.machine]
+// newReader reads a page and its setup. The reader has no site yet.
+func newReader(t testing.TB, e edition, file string) *reader {
+	t.Helper()
+	r := &reader{machine: machineName(file), files: map[string]string{}, programs: map[string]program{}}
+	r.pageSetup = e.setups[r.machine]
 	var headings []string
-	r.blocks, headings = readPage(s.t, file)
+	r.blocks, headings = readPage(t, e.path(file))
 	r.blocks = slices.DeleteFunc(r.blocks, func(b block) bool { return b.section == r.skipped })
 	for _, hooks := range []map[string]string{r.before, r.after} {
 		for section := range hooks {
 			if !slices.Contains(headings, section) {
-				s.t.Fatalf("%s has no section %q", file, section)
+				t.Fatalf("%s has no section %q", file, section)
 			}
+		}
+	}
+	script, _ := os.ReadFile(e.path("testdata/pages/" + r.machine + ".sh")) // most pages have none
+	r.script = string(script)
+	if r.example {
+		r.script = harness.ReadFile(t, e.path("testdata/pages/example.sh")) + r.script
+		blocks, _ := readPage(t, e.path("../../docs/agent.md"))
+		r.config = blocks[len(blocks)-1].text
+	}
+	if example, ok := strings.CutPrefix(r.machine, "example-"); ok {
+		r.project = e.path(examplesDir + example)
+	}
+	for path, source := range e.copies {
+		if path, ok := strings.CutPrefix(path, r.machine+"/"); ok {
+			r.files[path] = e.path(source)
+		}
+	}
+	for path, p := range e.builds {
+		if path, ok := strings.CutPrefix(path, r.machine+"/"); ok {
+			r.programs[path] = program{e.path(p.pkg), p.goos, p.goarch}
 		}
 	}
 	return r
@@ -155,10 +202,12 @@ func (r *reader) read() {
 		if i == 0 || r.blocks[i-1].section != b.section {
 			r.run(r.before[b.section])
 		}
-		if action := r.actionFor(b); action == nil {
-			r.s.t.Errorf("%s:%d: unknown kind of example:\n%s", b.page, b.line, b.text)
-		} else {
-			action(i)
+		r.applyChanges(i)
+		if err := r.follow(i); err != nil {
+			r.s.t.Errorf("%s:%d, %q: %v", b.page, b.line, b.section, err)
+			if b.kind != "text" { // later examples may need what this one does
+				return
+			}
 		}
 		if i == len(r.blocks)-1 || r.blocks[i+1].section != b.section {
 			r.run(r.after[b.section])
@@ -170,42 +219,54 @@ func (r *reader) read() {
 
 // prepare prepares the machine for the reader.
 func (r *reader) prepare() {
-	r.s.t.Helper()
-	if err := os.Link(harness.Binary, r.s.path(r.machine+"/usr/local/bin/agent")); err != nil {
-		r.s.t.Fatal(err)
-	}
-	if example, ok := strings.CutPrefix(r.machine, "example-"); ok {
-		if err := os.CopyFS(r.s.path(r.machine+home), os.DirFS(examplesDir+example)); err != nil {
-			r.s.t.Fatal(err)
-		}
-	}
-	script, _ := os.ReadFile("testdata/pages/" + r.machine + ".sh")
-	if r.example {
-		common, err := os.ReadFile("testdata/pages/example.sh")
+	t := r.s.t
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
 		if err != nil {
-			r.s.t.Fatal(err)
-		}
-		script = append(common, script...)
-	}
-	r.run(string(script))
-	if r.swap != nil {
-		pair := r.swap(r.s)
-		found := false
-		for i, b := range r.blocks {
-			found = found || strings.Contains(b.text, pair[0])
-			r.blocks[i].text = strings.ReplaceAll(b.text, pair[0], pair[1])
-		}
-		if !found {
-			r.s.t.Errorf("no block has %s", pair[0])
+			t.Fatal(err)
 		}
 	}
-	insertWaits(r.s.t, r.waits, r.blocks)
+	must(os.Link(harness.Binary, r.s.path(r.machine+"/usr/local/bin/agent")))
+	for path, p := range r.programs {
+		env := []string{"GOOS=" + p.goos}
+		if p.goarch != "" {
+			env = append(env, "GOARCH="+p.goarch)
+		}
+		// Go builds a single file as part of this module, so a release's program gets the packages of this tree.
+		must(harness.Build(r.s.path(r.machine+"/"+path), filepath.Join(p.pkg, "main.go"), env...))
+	}
+	for path, source := range r.files {
+		r.s.write(r.machine+"/"+path, harness.ReadFile(t, source))
+	}
+	if r.project != "" {
+		must(os.CopyFS(r.s.path(r.machine+home), os.DirFS(r.project)))
+	}
+	r.run(r.script)
+	if r.swap[0] != "" {
+		r.replace(r.swap[0], r.swap[1])
+	}
+	if r.lookup[0] != "" {
+		r.replace(r.lookup[0], strings.Fields(r.s.run(r.machine, r.lookup[1]))[0])
+	}
+	insertWaits(t, r.waits, r.blocks)
 	if r.agent != "" {
-		r.start(r.agent)
+		must(r.start(r.agent))
 	}
 	if r.example {
-		blocks, _ := readPage(r.s.t, "../../docs/agent.md")
-		r.startWithConfig(blocks[len(blocks)-1])
+		must(r.startWithConfig(r.config))
+	}
+}
+
+// replace replaces a string in all blocks.
+func (r *reader) replace(old, replacement string) {
+	found := false
+	for i, b := range r.blocks {
+		found = found || strings.Contains(b.text, old)
+		r.blocks[i].text = strings.ReplaceAll(b.text, old, replacement)
+	}
+	if !found {
+		r.s.t.Errorf("no block has %s", old)
 	}
 }
 
