@@ -37,7 +37,7 @@ AS_ROOT = sudo env SHEAF_TEST_ALL=1 $(TEST_ENV) PATH="$$PATH" GOFLAGS="$$GOFLAGS
 endif
 LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
-.PHONY: help version build demo test test-system test-launchers test-consensus explore test-all test-suites test-changed current-test check lint generate command-reference time-zones pictures
+.PHONY: help version build demo test test-system test-launchers test-consensus explore test-all test-suites test-changed current-test check lint generate command-reference pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test backfill-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
 .PHONY: kubernetes-tools everywhere-test test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs bench-regions wasm-python-test site
@@ -143,10 +143,6 @@ site: ## build the manual as a site with a search, in bin/site; serve that with 
 
 command-reference: ## write docs/command-reference.md from the help texts
 	$(GO) test $(TEST_FLAGS) ./command -run TestReferencePage -update-reference
-
-time-zones: ## copy the time zone database from this Go toolchain; do it before a release
-	cat $$($(GO) env GOROOT)/lib/time/zoneinfo.zip > internal/cron/zoneinfo.zip
-	sed -n 's/^DATA=//p' $$($(GO) env GOROOT)/lib/time/update.bash > internal/cron/zoneinfo.version
 
 $(TOOLS)/protoc-gen-go: go.mod
 	GOBIN=$(TOOLS) $(GO) install google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc

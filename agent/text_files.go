@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclparse"
 
-	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -26,7 +26,7 @@ func readText(name string) ([]byte, error) {
 	if len(data) > maxTextBytes {
 		return nil, sheaf.TooLarge.Errorf("%s is too long to be part of a configuration", name).WithLimit(sheaf.Size(maxTextBytes).String())
 	}
-	return dialect.ToUTF8(data), err
+	return textfile.Decode(data), err
 }
 
 func parseFile(parser *hclparse.Parser, name string) (*hcl.File, error) {

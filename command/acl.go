@@ -9,7 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -25,7 +25,7 @@ func readText(file string, stdin io.Reader, limit int64) (string, error) {
 	if int64(len(data)) > limit {
 		return "", exit.Usagef("%s has more than %d bytes", file, limit)
 	}
-	return string(dialect.ToUTF8(data)), nil
+	return string(textfile.Decode(data)), nil
 }
 
 func aclBootstrap(e *env) *cobra.Command {

@@ -20,9 +20,9 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/network/membership"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/userfile"
@@ -73,7 +73,7 @@ func (f *machineFlags) readToken(ctx context.Context, e *env) (membership.Token,
 	} else if err != nil {
 		return membership.Token{}, exit.Usagef("-token-file: %v", err)
 	}
-	return membership.ParseToken(string(dialect.ToUTF8(text)))
+	return membership.ParseToken(string(textfile.Decode(text)))
 }
 
 // withRPCPort adds the default port to a server's address.

@@ -35,14 +35,14 @@ func (e *env) prepareFlags(c *cobra.Command, _ []string) error {
 			e.ui.Warnf("-%s is set %d times, and only the last value counts", f.Name, len(v.values))
 		}
 		if _, means := f.Annotations[ignored.EmptyHasEffect]; last == "" && f.DefValue == "" && !means {
-			ignored.EmptyValue.Warn(e.ui, c, f.Name)
+			ignored.EmptyValue.Warn(e.ui, c.Flags(), f.Name)
 		}
 	})
 	if formats, ok := streamFormats[c.CommandPath()]; ok {
 		e.ui.FormatUsed = true
 		for _, name := range []string{"json", "t", "q"} {
 			if !slices.Contains(formats, name) {
-				ignored.InCommand.With(c.CommandPath()).Warn(e.ui, c, name)
+				ignored.InCommand.With(c.CommandPath()).Warn(e.ui, c.Flags(), name)
 			}
 		}
 	}
@@ -55,17 +55,17 @@ func (e *env) warnUnusedFlags(c *cobra.Command, _ []string) {
 		return
 	}
 	if !e.ui.FormatUsed {
-		ignored.NoJSON.Warn(e.ui, c)
+		ignored.NoJSON.Warn(e.ui, c.Flags())
 	}
 	address := e.conn.Config().Address
 	switch {
 	case !e.conn.Used.Load():
-		ignored.NoCluster.Warn(e.ui, c, connection.AgentFlags...)
+		ignored.NoCluster.Warn(e.ui, c.Flags(), connection.AgentFlags...)
 		if !e.namespaceUsed {
-			ignored.NoCluster.Warn(e.ui, c, "namespace")
+			ignored.NoCluster.Warn(e.ui, c.Flags(), "namespace")
 		}
 	case strings.HasPrefix(address, "http://") && !strings.Contains(address, "https://"):
-		ignored.PlainHTTP.Warn(e.ui, c, connection.TLSFlags...)
+		ignored.PlainHTTP.Warn(e.ui, c.Flags(), connection.TLSFlags...)
 	}
 }
 

@@ -39,7 +39,7 @@ func jobLogs(e *env) *cobra.Command {
 	c.Example = "  agent job logs -f last\n  agent job logs last/17 -attempt 1"
 	c.PreRun = func(c *cobra.Command, _ []string) {
 		if reduce {
-			ignored.Reduce.Warn(e.ui, c)
+			ignored.Reduce.Warn(e.ui, c.Flags())
 		}
 	}
 	f := c.Flags()

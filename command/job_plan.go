@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"errors"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -31,19 +30,20 @@ func jobPlan(e *env) *cobra.Command {
 			"For a file with several jobs, it draws their graph and shows how much of each would run.\n"+
 			"If no agent responds, the plan is for this machine.",
 		func(c *cobra.Command, args []string) error {
-			job, err := b.Load(c.Context(), args[0])
-			if file, ok := errors.AsType[*flagjob.PipelineError](err); ok {
-				return planPipeline(e, r, c, args[0], file.Jobs)
-			}
+			jobs, err := b.LoadAll(c.Context(), args[0], false)
 			if err != nil {
 				return err
 			}
+			if len(jobs) > 1 {
+				return planPipeline(e, r, c, args[0], jobs)
+			}
+			job := jobs[0]
 			b.WarnJob(job)
 			if n < 1 {
-				ignored.NoPartitions.Warn(e.ui, c)
+				ignored.NoPartitions.Warn(e.ui, c.Flags())
 			}
 			if !plan.ListsPartitions(job) {
-				ignored.Unlisted.Warn(e.ui, c)
+				ignored.Unlisted.Warn(e.ui, c.Flags())
 			}
 			warnNamespaceFlag(e, c, job)
 			if job, err = b.Params.Apply(job); err != nil {
@@ -54,7 +54,7 @@ func jobPlan(e *env) *cobra.Command {
 			}
 			return withPlanner(c.Context(), e, b, job, func(p *plan.Planner) error {
 				if diff {
-					ignored.Diff.Warn(e.ui, c)
+					ignored.Diff.Warn(e.ui, c.Flags())
 					return p.Diff(c.Context(), job)
 				}
 				return p.Plan(c.Context(), job, n)
@@ -88,7 +88,7 @@ func inputPreview(e *env) *cobra.Command {
 
 // planPipeline shows what the jobs of a file would run: on the cluster, or without one in `agent run FILE`.
 func planPipeline(e *env, r *runner.Runner, c *cobra.Command, file string, jobs []*sheaf.Job) error {
-	ignored.Pipeline.Warn(e.ui, c)
+	ignored.Pipeline.Warn(e.ui, c.Flags())
 	local, err := plansLocally(c.Context(), e.ui, e.conn)
 	if err != nil {
 		return err

@@ -74,10 +74,10 @@ func jobResults(e *env) *cobra.Command {
 		})
 	c.PreRun = func(c *cobra.Command, _ []string) {
 		if dir == "" {
-			ignored.NoOutputDir.Warn(e.ui, c)
+			ignored.NoOutputDir.Warn(e.ui, c.Flags())
 		}
 		if provenance == "" {
-			ignored.NoProvenance.Warn(e.ui, c)
+			ignored.NoProvenance.Warn(e.ui, c.Flags())
 		}
 	}
 	f := c.Flags()

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -49,7 +48,7 @@ func jobRun(e *env) *cobra.Command {
 		"  agent job run -local -input ./logs:/in -glob '/**/*.log' -each -- sha256sum {}\n" +
 		"  agent job run -local -sweep lr=0.1,0.01 -sweep seed=1..20 -- ./train.py --lr {lr} --seed {seed}\n" +
 		"  agent job run -image docker.io/library/alpine:3 -input ./data:/in -glob '/*.csv' -- sh -c 'wc -l /in/*'"
-	j.Command = c
+	j.Flags = c.Flags()
 	j.Builder.Bind(c)
 	f := c.Flags()
 	j.Bind(f)
@@ -70,12 +69,14 @@ func (j *jobRunCommand) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	b := j.Builder
-	job, err := b.Build(c, args)
-	jobs := []*sheaf.Job{job}
-	if file, ok := errors.AsType[*flagjob.PipelineError](err); ok {
-		jobs, err = file.Jobs, j.checkPipeline(c, file.Jobs)
-	} else if err == nil {
-		err = j.checkJob(c, job)
+	jobs, err := b.Build(c, args)
+	if err != nil {
+		return err
+	}
+	if len(jobs) > 1 {
+		err = j.checkPipeline(c, jobs)
+	} else {
+		err = j.checkJob(c, jobs[0])
 	}
 	if err != nil {
 		return err
@@ -85,8 +86,8 @@ func (j *jobRunCommand) run(c *cobra.Command, args []string) error {
 		applyNamespace(j.env, b, jobs[0])
 	}
 	if j.printOnly {
-		b.ApplyImage(job)
-		return b.Print(job)
+		b.ApplyImage(jobs[0])
+		return b.Print(jobs[0])
 	}
 	if !j.On.Standing {
 		if jobs[0].Stands() {
@@ -149,10 +150,10 @@ func (j *jobRunCommand) checkJob(c *cobra.Command, job *sheaf.Job) error {
 		return err
 	}
 	if j.printOnly && j.Timeout >= 0 { // CheckFlags rejects a negative one
-		ignored.Print.Warn(j.UI, c, connection.AgentFlags...)
+		ignored.Print.Warn(j.UI, c.Flags(), connection.AgentFlags...)
 		if !j.On.Standing {
-			ignored.Print.Warn(j.UI, c, "on")
-			ignored.OnTarget.With(j.On.Flag()).Warn(j.UI, c, "namespace")
+			ignored.Print.Warn(j.UI, c.Flags(), "on")
+			ignored.OnTarget.With(j.On.Flag()).Warn(j.UI, c.Flags(), "namespace")
 		}
 	} else if err := j.CheckFlags(c); err != nil {
 		return err
@@ -186,7 +187,7 @@ func (j *jobRunCommand) checkPipeline(c *cobra.Command, jobs []*sheaf.Job) (err 
 		return err
 	}
 	if j.On.Local {
-		ignored.OnTarget.With(j.On.Flag()).Warn(j.UI, c, "upload")
+		ignored.OnTarget.With(j.On.Flag()).Warn(j.UI, c.Flags(), "upload")
 	}
 	return j.CheckFlags(c)
 }

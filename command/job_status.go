@@ -52,7 +52,7 @@ func jobStatus(e *env) *cobra.Command {
 	c.Flags().BoolVar(&brief, "brief", false, "print one word, for workflow engines: running, success or failed")
 	c.PreRun = func(c *cobra.Command, _ []string) {
 		if brief {
-			ignored.Brief.Warn(e.ui, c)
+			ignored.Brief.Warn(e.ui, c.Flags())
 		}
 	}
 	return withLocalRuns(e, c, func(ctx context.Context, r *localrun.Record) error {

@@ -75,7 +75,7 @@ func applyNamespace(e *env, b *flagjob.Builder, job *sheaf.Job) {
 func warnNamespaceFlag(e *env, c *cobra.Command, job *sheaf.Job) {
 	ns := e.conn.Flags.Namespace
 	if ns != "" && job.Namespace != sheaf.DefaultNamespace && job.Namespace != ns {
-		ignored.OwnNamespace.With(job.Namespace).Warn(e.ui, c)
+		ignored.OwnNamespace.With(job.Namespace).Warn(e.ui, c.Flags())
 	}
 }
 

@@ -35,7 +35,7 @@ func nodeDrain(e *env) *cobra.Command {
 				return exit.Usagef("-cancel cannot be combined with -force or -deadline")
 			}
 			if req.Force {
-				ignored.Force.Warn(e.ui, c)
+				ignored.Force.Warn(e.ui, c.Flags())
 			}
 			if deadline > 0 {
 				req.Deadline = deadline.String()

@@ -16,7 +16,6 @@ import (
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/network/tunnel"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/userfile"
@@ -121,7 +120,7 @@ func poolJoin(e *env) *cobra.Command {
 				if err != nil {
 					return exit.Usagef("-token-file: %v", redactToken(err, tokenFile))
 				}
-				opts.Token = string(dialect.ToUTF8(token))
+				opts.Token = string(token)
 			}
 			if opts.AnyRuntime { // without an engine, the drivers say what is missing
 				opts.Engine = localagent.FindEngine(c.Context())

@@ -15,10 +15,10 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/network/tunnel"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/launch"
 	"github.com/sheaf-run/agent/launch/kube"
 	"github.com/sheaf-run/agent/sheaf"
@@ -43,7 +43,7 @@ func poolApply(e *env) *cobra.Command {
 			if len(src) > launch.MaxFile {
 				return exit.Usagef("%q is larger than the limit of %s", file, phrase.Bytes(int64(launch.MaxFile)))
 			}
-			pools, err := launch.ParsePools(file, dialect.ToUTF8(src))
+			pools, err := launch.ParsePools(file, textfile.Decode(src))
 			if err != nil {
 				return err
 			}
@@ -214,7 +214,7 @@ func tokenFromFile(ui *output.UI, client *api.Client, file string) (func(context
 		if err != nil {
 			return "", exit.Usagef("-token-file: %v", redactToken(err, file))
 		}
-		token := strings.TrimSpace(string(dialect.ToUTF8(content)))
+		token := strings.TrimSpace(string(textfile.Decode(content)))
 		parsed, err := tunnel.ParseToken(token)
 		if err == nil && launch.TokenEnded(ctx, client, parsed.ID) {
 			return "", exit.Errorf(exit.Failure,

@@ -36,7 +36,7 @@ func agentRun(e *env) *cobra.Command {
 		"  find . -name '*.wav' | agent run -- ./transcribe {}\n" +
 		"  agent run -on ssh:gpu1,gpu2 'scans/*.nii' -o masks -- python segment.py {} {out}\n" +
 		"  agent run pipeline.hcl -o out"
-	c.RunE = run.Bind(e.targetEnv(c), target.Bind(c.Flags(), target.LocalTraits.Name, targets...))
+	c.RunE = run.Bind(c, e.targetEnv(c.Flags()), target.Bind(c.Flags(), target.LocalTraits.Name, targets...))
 	showCommonFlags(c, "o resume prune done j n rows sweep group-by pipe image on via with env cores memory retries timeout detach dry-run")
 	return c
 }

@@ -39,7 +39,7 @@ func secretPut(e *env) *cobra.Command {
 				return exit.Usagef(
 					"-grant changes only which jobs may use the secret: it needs -job and cannot be combined with -from-file")
 			case grant:
-				ignored.Grant.Warn(e.ui, c)
+				ignored.Grant.Warn(e.ui, c.Flags())
 			default:
 				value, err := readSecretValue(e.ui, file)
 				if err != nil {

@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/signal"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/job/localagent"
@@ -27,8 +26,8 @@ var targets = []func(*pflag.FlagSet) target.Kind{
 }
 
 // targetEnv returns what targets need of a command.
-func (e *env) targetEnv(c *cobra.Command) target.Env {
-	return target.Env{UI: e.ui, Command: c, Builder: newBuilder(e), Conn: e.conn, WithAgent: e.withAgent, Linger: e.linger,
+func (e *env) targetEnv(flags *pflag.FlagSet) target.Env {
+	return target.Env{UI: e.ui, Flags: flags, Builder: newBuilder(e), Conn: e.conn, WithAgent: e.withAgent, Linger: e.linger,
 		HiddenDir: hiddenDir}
 }
 

@@ -70,19 +70,19 @@ var fieldDecisions = map[string]decision{
 	"Meta":        {level.First, afterRun, filledIn, notInPoolKey, copied, printed},
 	"Compat":      {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"After":       {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Templated":   {level.Starts, viaTask, verbatim, notInPoolKey, copied, notPrinted}, // derived by the parser
-	"ScheduledAt": {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},  // set by a start
-	"Keep":        {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Templated":   {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted}, // derived by the parser
+	"ScheduledAt": {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted}, // set by a start
+	"Keep":        {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
 	"Inputs.Name":         {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Inputs.Source":       {level.First, inShards, filledIn, notInPoolKey, copied, printed},
 	"Inputs.Mount":        {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"Inputs.Broadcast":    {level.Commands, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Broadcast":    {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Inputs.Upload":       {level.First, inShards, verbatim, notInPoolKey, copied, printed}, // never reaches the log
-	"Inputs.Latest":       {level.Shares, inShards, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Latest":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Inputs.AllowMissing": {level.First, inShards, verbatim, notInPoolKey, copied, printed},    // only with Latest
 	"Inputs.Result":       {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // likewise
-	"Inputs.Region":       {level.Regions, placement, verbatim, notInPoolKey, filtered, printed},
+	"Inputs.Region":       {level.First, placement, verbatim, notInPoolKey, filtered, printed},
 
 	"Split.BasePath":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Glob":               {level.First, inShards, filledIn, notInPoolKey, copied, printed},
@@ -101,24 +101,25 @@ var fieldDecisions = map[string]decision{
 	"Split.Combine.Over.Match": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Combine.Over.Key":   {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Combine.Over.Outer": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.SkipHidden":         {level.Hidden, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Each":               {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Listed.Paths":       {level.Listings, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Listed.Size":        {level.Listings, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Listed.Identity":    {level.Listings, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Rows.File":          {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Rows.Columns":       {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Rows.Values":        {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Rows.Count":         {level.Items, inShards, verbatim, notInPoolKey, copied, notPrinted}, // derived from the rows
-	"Split.Rows.Digest":        {level.Items, inShards, verbatim, notInPoolKey, copied, notPrinted}, // derived from the rows
-	"Split.Rows.Packed":        {level.Items, inShards, verbatim, notInPoolKey, copied, notPrinted}, // printed as Values
-	"Split.Sweep.Name":         {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Sweep.Values":       {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Records":            {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Header":             {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Stdin":              {level.Commands, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"Split.Separator":          {level.Recovery, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.Quotes":             {level.Recovery, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.SkipDotfiles":       {level.Defaults, inShards, verbatim, notInPoolKey, copied, notPrinted}, // filled in at submission
+	"Split.SkipHidden":         {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Each":               {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Listed.Paths":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Listed.Size":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Listed.Identity":    {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Rows.File":          {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Rows.Columns":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Rows.Values":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Rows.Count":         {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // derived from the rows
+	"Split.Rows.Digest":        {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // derived from the rows
+	"Split.Rows.Packed":        {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // printed as Values
+	"Split.Sweep.Name":         {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Sweep.Values":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Records":            {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Header":             {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Stdin":              {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Split.Separator":          {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Quotes":             {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 
 	"Parallelism.Constant":    {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Parallelism.Coefficient": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
@@ -130,62 +131,62 @@ var fieldDecisions = map[string]decision{
 	"Task.Secrets.Name":             {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Secrets.Env":              {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Secrets.File":             {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Files.Path":               {level.Items, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Files.Data":               {level.Items, inTaskKey, filledIn, inPoolKey, copied, printed},
-	"Task.Files.Executable":         {level.Items, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Files.Template":           {level.Items, viaTask, verbatim, inPoolKey, copied, printed},
-	"Task.Files.Source":             {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed}, // its value is not in the key
-	"Task.Files.SHA256":             {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Files.Modified":           {level.Teams, uncompared, verbatim, inPoolKey, copied, printed},
-	"Task.AwaitBackground":          {level.Teams, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Trace":                    {level.Traces, uncompared, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Path":               {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Data":               {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Files.Executable":         {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Template":           {level.First, viaTask, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Source":             {level.First, inTaskKey, verbatim, inPoolKey, copied, printed}, // its value is not in the key
+	"Task.Files.SHA256":             {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Modified":           {level.First, uncompared, verbatim, inPoolKey, copied, printed},
+	"Task.AwaitBackground":          {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Trace":                    {level.First, uncompared, verbatim, inPoolKey, copied, printed},
 	"Task.Timeout":                  {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillSignal":               {level.First, placement, verbatim, inPoolKey, copied, printed},
-	"Task.Checkpoint":               {level.Pools, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Checkpoint":               {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillTimeout":              {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Network":                  {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.CPU":            {level.First, placement, verbatim, inPoolKey, copied, printed},
-	"Task.Resources.Cores":          {level.Items, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Cores":          {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Memory":         {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Disk":           {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Pids":           {level.First, placement, verbatim, inPoolKey, copied, printed},
-	"Task.Resources.Unlimited":      {level.Commands, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Unlimited":      {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.NetworkStated":            {level.First, placement, verbatim, inPoolKey, copied, notPrinted}, // see unstated_test.go
 	"Task.Resources.Unstated":       {level.First, placement, verbatim, inPoolKey, copied, notPrinted}, // see unstated_test.go
-	"Task.Resources.Devices.Name":   {level.Items, placement, verbatim, inPoolKey, copied, printed},
-	"Task.Resources.Devices.Count":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
-	"Task.Resources.Devices.Memory": {level.Items, placement, verbatim, inPoolKey, copied, printed},
-	"Task.Resources.Devices.Model":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
-	"Task.Resources.Devices.Mixed":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Name":   {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Count":  {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Memory": {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Model":  {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Mixed":  {level.First, placement, verbatim, inPoolKey, copied, printed},
 
-	"Task.Setup.Command": {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Setup.Files":   {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Setup.Command": {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Setup.Files":   {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
 
-	"Task.Worker.StartTimeout":  {level.Travel, placement, verbatim, inPoolKey, copied, printed},
-	"Task.Worker.MaxPartitions": {level.Travel, placement, verbatim, inPoolKey, copied, printed},
-	"Task.Worker.Items":         {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
-	"Task.Worker.Row":           {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
-	"Task.Worker.Out":           {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Worker.StartTimeout":  {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Worker.MaxPartitions": {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Worker.Items":         {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Worker.Row":           {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Worker.Out":           {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
 
-	"Task.Workspace.Project": {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Workspace.Shared":  {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Workspace.Items":   {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Workspace.Dir":     {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.Workspace.Files":   {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
-	"Task.Workspace.Dirs":    {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
-	"Task.Workspace.Stdin":   {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Workspace.Project": {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Workspace.Shared":  {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Workspace.Items":   {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Workspace.Dir":     {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Workspace.Files":   {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Workspace.Dirs":    {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Workspace.Stdin":   {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
 
 	"Outputs.Name":       {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Outputs.Path":       {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Outputs.Merge":      {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 	"Outputs.OnConflict": {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
-	"Outputs.Header":     {level.Items, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Header":     {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 
 	"Retry.Attempts":  {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Retry.Delay":     {level.First, placement, verbatim, notInPoolKey, copied, printed},
 	"Retry.Backoff":   {level.First, placement, verbatim, notInPoolKey, copied, printed},
 	"Retry.MaxDelay":  {level.First, placement, verbatim, notInPoolKey, copied, printed},
-	"Retry.MaxMemory": {level.Commands, placement, verbatim, notInPoolKey, copied, printed},
+	"Retry.MaxMemory": {level.First, placement, verbatim, notInPoolKey, copied, printed},
 	"Retry.OtherNode": {level.First, placement, verbatim, notInPoolKey, copied, printed},
 
 	"Failure.Tolerate.Count":    {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
@@ -194,7 +195,7 @@ var fieldDecisions = map[string]decision{
 	"Failure.StopAfter.Percent": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Failure.OnExit.Codes":      {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Failure.OnExit.Action":     {level.First, inTaskKey, verbatim, notInPoolKey, filtered, printed},
-	"Failure.KeepOutput":        {level.Items, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Failure.KeepOutput":        {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 
 	"Constraints.Attribute":           {level.First, placement, verbatim, notInPoolKey, copied, printed},
 	"Constraints.Operator":            {level.First, placement, verbatim, notInPoolKey, copied, printed},
@@ -206,37 +207,37 @@ var fieldDecisions = map[string]decision{
 
 	// The log needs a level for it, but any client may run the job: an older one keeps its outputs.
 	"Publish.Direct":  {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
-	"Publish.Latest":  {level.Chains, afterRun, verbatim, notInPoolKey, homeOnly, printed},
-	"Publish.Outputs": {level.Shares, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Publish.Latest":  {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Publish.Outputs": {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 	"Publish.To":      {level.First, afterRun, filledIn, notInPoolKey, homeOnly, printed},
 	"Reduce.Name":     {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
-	"Multiregion.Regions.Name":  {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Multiregion.Regions.Count": {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Multiregion.Unreachable":   {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Multiregion.Grace":         {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Multiregion.Regions.Name":  {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Multiregion.Regions.Count": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Multiregion.Unreachable":   {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Multiregion.Grace":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 
 	"Periodic.Cron":            {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Periodic.TimeZone":        {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Periodic.ProhibitOverlap": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Periodic.Overlap":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Periodic.CatchUp":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"OnRequest":                {level.Chains, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Trigger.OnChange":         {level.Starts, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Trigger.Poll":             {level.Starts, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Trigger.Settle":           {level.Starts, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Trigger.When":             {level.Recovery, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"OnRequest":                {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Trigger.OnChange":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Trigger.Poll":             {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Trigger.Settle":           {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Trigger.When":             {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 
-	"Parameters.Name":        {level.Starts, viaTask, verbatim, notInPoolKey, copied, printed},
-	"Parameters.Default":     {level.Starts, viaTask, verbatim, notInPoolKey, copied, printed}, // filled into Value
-	"Parameters.From":        {level.Chains, viaTask, verbatim, notInPoolKey, copied, printed},
-	"Parameters.Description": {level.Starts, afterRun, verbatim, notInPoolKey, copied, printed},
-	"Parameters.Value":       {level.Starts, viaTask, verbatim, notInPoolKey, copied, notPrinted},  // printed as the default
-	"Parameters.SetBy":       {level.Starts, afterRun, verbatim, notInPoolKey, copied, notPrinted}, // set by a start
+	"Parameters.Name":        {level.First, viaTask, verbatim, notInPoolKey, copied, printed},
+	"Parameters.Default":     {level.First, viaTask, verbatim, notInPoolKey, copied, printed}, // filled into Value
+	"Parameters.From":        {level.First, viaTask, verbatim, notInPoolKey, copied, printed},
+	"Parameters.Description": {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Parameters.Value":       {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},  // printed as the default
+	"Parameters.SetBy":       {level.First, afterRun, verbatim, notInPoolKey, copied, notPrinted}, // set by a start
 
-	"Notify.URLSecret": {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
-	"Notify.KeySecret": {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
-	"Notify.On":        {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Notify.URLSecret": {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Notify.KeySecret": {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Notify.On":        {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
 	// What a driver gets for an execution. Only the pool key applies.
 	"Start.Execution":         {poolKey: notInPoolKey},

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -69,7 +70,7 @@ func parse(ctx context.Context, src Source, opts Options, limit int) ([]*sheaf.J
 	}
 	ds = checkComplexity(src.Name, data)
 	opts.VarFiles = slices.DeleteFunc(slices.Clone(opts.VarFiles), func(f Source) bool { // an empty file sets nothing
-		return len(bytes.TrimSpace(bytes.TrimPrefix(f.Data, []byte("\ufeff")))) == 0
+		return len(bytes.TrimSpace(textfile.Decode(f.Data))) == 0
 	})
 	for i, f := range opts.VarFiles {
 		fdata, fds := normalize(f.Name, f.Data, MaxSource)

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -24,7 +25,7 @@ func isJSON(data []byte) bool {
 // normalize rejects invalid text, removes a byte order mark and converts line endings to \n. JSON may have up to
 // maxJSON bytes.
 func normalize(name string, data []byte, maxJSON int) ([]byte, Diagnostics) {
-	data = bytes.TrimPrefix(data, []byte("\ufeff"))
+	data = textfile.Decode(data)
 	limit, kind := MaxSource, "the jobspec"
 	if isJSON(data) {
 		limit, kind = maxJSON, "the job"

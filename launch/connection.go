@@ -19,6 +19,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/network/tunnel"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -157,10 +158,9 @@ client {
 
 func startConnection(cmd *exec.Cmd) (_ *Connection, err error) {
 	c := &Connection{cmd: cmd, exited: make(chan struct{}), leave: make(chan struct{}), done: make(chan struct{})}
-	if c.stderr, err = os.CreateTemp("", "sheaf-ssh-"); err != nil {
+	if c.stderr, err = tempfile.Create(""); err != nil {
 		return nil, err
 	}
-	_ = os.Remove(c.stderr.Name()) // it stays open
 	if err := c.start(); err != nil {
 		c.closeStderr()
 		_ = c.stdout.Close()

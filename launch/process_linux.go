@@ -1,11 +1,10 @@
 package launch
 
 import (
-	"bytes"
-	"fmt"
-	"os"
 	"os/exec"
 	"syscall"
+
+	"github.com/sheaf-run/agent/internal/procstat"
 )
 
 // detach keeps the signals of the terminal and of this process group from a command.
@@ -15,7 +14,4 @@ func detach(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true
 func dieWithParent(attributes *syscall.SysProcAttr) { attributes.Pdeathsig = syscall.SIGKILL }
 
 // isStopped reports whether a signal has stopped a process.
-func isStopped(pid int) bool {
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // it may have exited
-	return bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" T"))
-}
+func isStopped(pid int) bool { return procstat.Read(pid).State == "T" }

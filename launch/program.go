@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/tempfile"
 )
 
 const (
@@ -38,12 +40,9 @@ func launchEnv() []string {
 func runProgram(ctx context.Context, stdin string, env []string, name string, args ...string) (string, error) {
 	var files [2]*os.File
 	for i := range files {
-		f, err := os.CreateTemp("", "sheaf-launch-")
+		f, err := tempfile.Create("")
 		if err != nil {
 			return "", err
-		}
-		if os.Remove(f.Name()) != nil { // Windows removes no open files
-			defer os.Remove(f.Name())
 		}
 		defer f.Close()
 		files[i] = f

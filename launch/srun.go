@@ -56,7 +56,7 @@ func CurrentAllocation() (*Allocation, error) {
 func (a *Allocation) ended(ctx context.Context) bool {
 	out, err := control(ctx, "squeue", "--noheader", "--all", "--states=all", "--jobs="+a.ID, "--format=%T")
 	if err != nil {
-		return strings.Contains(err.Error(), "Invalid job id") // it is forgotten
+		return strings.Contains(err.Error(), "Invalid job id") // it is forgotten; squeue has no exit code for that
 	}
 	return slices.Contains([]string{"COMPLETING", "COMPLETED", "CANCELLED", "FAILED", "TIMEOUT", "NODE_FAIL", "PREEMPTED", "DEADLINE",
 		"OUT_OF_MEMORY"}, strings.TrimSpace(out))

@@ -14,6 +14,8 @@ type Split struct {
 	GroupRest  string `json:"group_rest,omitempty"`  // GroupRestError, GroupRestKeep or GroupRestDrop: paths without a group
 	AllowEmpty bool   `json:"allow_empty,omitempty"` // succeed if nothing matches
 	SkipHidden bool   `json:"skip_hidden,omitempty"` // a ** in Glob matches no name with a leading dot
+	// SkipDotfiles keeps all wildcards from matching the leading dot of a name, as in a shell.
+	SkipDotfiles bool `json:"skip_dotfiles,omitempty"`
 
 	Combine *Combine `json:"combine,omitempty"` // replaces Glob and BasePath
 

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -60,7 +61,7 @@ func (a *API) formToJSON(ctx context.Context, body io.Reader, length int64, boun
 	if err != nil {
 		return nil, err
 	}
-	job, err := a.Parse(ctx, jobspec.Source{Name: "jobspec", Data: dialect.ToUTF8(form.jobspec), HasFiles: true}, form.vars)
+	job, err := a.Parse(ctx, jobspec.Source{Name: "jobspec", Data: textfile.Decode(form.jobspec), HasFiles: true}, form.vars)
 	if err != nil {
 		return nil, err
 	}

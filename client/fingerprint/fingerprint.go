@@ -16,6 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -85,7 +87,7 @@ func Cores() int {
 func resources(o Options, allowed cgroup.Allowance, mhz int) (sheaf.Resources, error) {
 	var r sheaf.Resources
 	r.CPU = pick(o.Override.CPU, int(float64(mhz)*usableCPUs(allowed.CPUs)/float64(runtime.NumCPU())), o.Reserve.CPU)
-	memory := memoryBytes(readFile("/proc/meminfo"))
+	memory := kibibytes(meminfo().MemTotal)
 	if allowed.Memory > 0 {
 		memory = min(memory, sheaf.Size(allowed.Memory))
 	}
@@ -111,24 +113,20 @@ func pick[T ~int | ~int64](override, measured, reserve T) T {
 // machineMHz returns the sum of the frequencies of the machine's CPUs. Virtual ones report a slightly different one
 // each time.
 func machineMHz() int {
-	return cpuMHz(readFile("/proc/cpuinfo"), readFile("/sys/devices/system/cpu/cpu0/cpufreq/cpuinfo_max_freq"), runtime.NumCPU())
+	cpus, _ := proc.CPUInfo() // some architectures report no frequency
+	return cpuMHz(cpus, readFile("/sys/devices/system/cpu/cpu0/cpufreq/cpuinfo_max_freq"), runtime.NumCPU())
 }
 
 // cpuMHz returns the sum of the frequencies of n CPUs: n times the first one's maximum if the kernel
 // reports it, else the frequencies in /proc/cpuinfo.
-func cpuMHz(cpuinfo, maxKHz []byte, n int) int {
+func cpuMHz(cpus []procfs.CPUInfo, maxKHz []byte, n int) int {
 	if khz := parseNumber(maxKHz); khz > 0 {
 		return khz / 1000 * n
 	}
 	sum, seen := 0.0, 0
-	for line := range strings.Lines(string(cpuinfo)) {
-		name, value, ok := strings.Cut(line, ":")
-		if !ok || strings.TrimSpace(name) != "cpu MHz" {
-			continue
-		}
-		mhz, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
-		if err == nil && mhz > 0 && seen < n {
-			sum += mhz
+	for _, cpu := range cpus {
+		if cpu.CPUMHz > 0 && seen < n {
+			sum += cpu.CPUMHz
 			seen++
 		}
 	}
@@ -144,25 +142,25 @@ func usableCPUs(quota float64) float64 {
 	return min(quota, n)
 }
 
-// memoryBytes returns the machine's memory, from /proc/meminfo.
-func memoryBytes(meminfo []byte) sheaf.Size { return meminfoField(meminfo, "MemTotal:") }
-
 // AvailableMemory returns the memory that programs can still take without swapping. If the kernel does not report it, it is unlimited.
 func AvailableMemory() sheaf.Size {
 	const unlimited = math.MaxInt64 / 2 // sums must not overflow
-	return cmp.Or(meminfoField(readFile("/proc/meminfo"), "MemAvailable:"), unlimited)
+	return cmp.Or(kibibytes(meminfo().MemAvailable), unlimited)
 }
 
-func meminfoField(meminfo []byte, name string) sheaf.Size {
-	for line := range strings.Lines(string(meminfo)) {
-		f := strings.Fields(line)
-		if len(f) >= 2 && f[0] == name {
-			if kib, err := strconv.ParseInt(f[1], 10, 64); err == nil {
-				return sheaf.Size(kib << 10)
-			}
-		}
+// proc reads nothing if /proc is not mounted.
+var proc, _ = procfs.NewDefaultFS()
+
+func meminfo() procfs.Meminfo {
+	info, _ := proc.Meminfo() // then all fields are nil
+	return info
+}
+
+func kibibytes(n *uint64) sheaf.Size {
+	if n == nil {
+		return 0
 	}
-	return 0
+	return sheaf.Size(*n << 10)
 }
 
 // pids returns how many processes executions may have. allowed is the limit of the agent's cgroup; 0 is none.

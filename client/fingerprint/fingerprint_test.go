@@ -9,15 +9,17 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/sheaf-run/agent/internal/testkit/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 func TestCPU(t *testing.T) {
-	two := []byte("processor : 0\ncpu MHz\t\t: 2400.5\n\nprocessor : 1\ncpu MHz\t\t: 2400.5\n")
+	two := []procfs.CPUInfo{{CPUMHz: 2400.5}, {CPUMHz: 2400.5}}
 	for _, tc := range []struct {
 		name    string
-		cpuinfo []byte
+		cpuinfo []procfs.CPUInfo
 		maxKHz  []byte
 		n, want int
 	}{
@@ -44,9 +46,6 @@ func TestPick(t *testing.T) {
 }
 
 func TestParts(t *testing.T) {
-	if got := memoryBytes([]byte("MemFree: 5 kB\nMemTotal:       16384 kB\n")); got != 16<<20 {
-		t.Errorf("got memory %v, want 16MiB", got)
-	}
 	if got := pids([]byte("4194304\n"), []byte("1000\n"), 0); got != 750 {
 		t.Errorf("got %d processes, want 750", got)
 	}
@@ -66,7 +65,7 @@ func TestLimitedMachine(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all := cpuMHz(readFile("/proc/cpuinfo"), readFile("/sys/devices/system/cpu/cpu0/cpufreq/cpuinfo_max_freq"), runtime.NumCPU())
+		all := machineMHz()
 		if r := fp.Resources; r.CPU > all/runtime.NumCPU()/2+1 || r.Memory != 1<<30 || fp.Attributes["cpu.cores"] != "1" {
 			t.Errorf("got %+v, %v, want half a CPU and 1 GiB", r, fp.Attributes)
 		}

@@ -6,25 +6,22 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/sheaf-run/agent/data/output/merge"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Gather writes the merged outputs of the partitions to dir/outputs/<name>, in the same form in which users
 // receive the result. It verifies every file against its digest.
 func (m *Merge) Gather(ctx context.Context, dir string) error {
-	spool, err := os.CreateTemp(m.Dir, "gather-*")
+	spool, err := tempfile.Create(m.Dir)
 	if err != nil {
 		return fmt.Errorf("spool the merged manifest: %w", err)
 	}
 	defer func() { _ = spool.Close() }() // all data is read back by then
-	if err := os.Remove(spool.Name()); err != nil {
-		return fmt.Errorf("spool the merged manifest: %w", err)
-	}
 	buf := bufio.NewWriterSize(spool, 256<<10)
 	sum, err := merge.Merge(ctx, m.Job.Outputs, m.partitions(ctx), buf, merge.Options{Dir: m.Dir})
 	if err == nil {

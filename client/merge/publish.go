@@ -1,7 +1,6 @@
 package merge
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -16,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -159,11 +159,11 @@ func (m *Merge) openPublished() (*os.File, error) {
 		return merged, err
 	}
 	defer merged.Close()
-	selected, err := os.CreateTemp(m.Dir, "published-*")
+	selected, err := tempfile.Create(m.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("select the outputs to publish: %w", err)
 	}
-	err = cmp.Or(os.Remove(selected.Name()), output.CopyOutputs(selected, merged, *m.Job.Publish.Outputs...))
+	err = output.CopyOutputs(selected, merged, *m.Job.Publish.Outputs...)
 	if err == nil {
 		_, err = selected.Seek(0, io.SeekStart)
 	}

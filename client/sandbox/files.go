@@ -3,7 +3,6 @@ package sandbox
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -56,20 +56,7 @@ func writeFile(to string, f sheaf.JobFile) error {
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 		return err
 	}
-	w, err := os.CreateTemp(filepath.Dir(to), ".new-")
-	if err != nil {
-		return err
-	}
-	_, err = w.Write(f.Data)
-	modified := cmp.Or(f.Modified, fileModTime)
-	err = errors.Join(err, w.Chmod(mode), w.Close(), os.Chtimes(w.Name(), modified, modified))
-	if err == nil {
-		err = os.Rename(w.Name(), to)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(w.Name()))
-	}
-	return nil
+	return durable.ReplaceWith(to, bytes.NewReader(f.Data), durable.Options{Mode: mode, Modified: cmp.Or(f.Modified, fileModTime)})
 }
 
 func hasContent(path string, data []byte, mode fs.FileMode) bool {

@@ -1,12 +1,16 @@
 package sandbox
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
-	"iter"
+	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/jsontext"
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/workdir"
@@ -112,98 +116,124 @@ func (r *resolver) find(name string) (part, bool) {
 	return part{text: text}, ok
 }
 
-// mark stands for a reference while a text is parsed. No text contains it: neither JSON nor a variable may hold a NUL.
-const mark = "\x00"
-
 // compile parses a text.
-func (r *resolver) compile(s string) (template, error) { return r.parse(s, false) }
-
-// compileJSON parses the JSON of a config. References stand only inside its strings, so their values are escaped like
-// the content of a string.
-func (r *resolver) compileJSON(text []byte) (template, error) { return r.parse(string(text), true) }
-
-func (r *resolver) parse(s string, isJSON bool) (template, error) {
-	if strings.Contains(s, mark) {
-		return template{}, sheaf.Invalid.Errorf("text %q contains a NUL byte", s)
+func (r *resolver) compile(s string) (t template, err error) {
+	if strings.Contains(s, "\x00") {
+		return t, sheaf.Invalid.Errorf("text %q contains a NUL byte", s)
 	}
-	var found []part
-	expanded, err := sheaf.Expand(s, func(name string) (string, bool) {
-		if isJSON && strings.IndexByte(name, '\\') >= 0 {
-			if json.Unmarshal([]byte(`"`+name+`"`), &name) != nil {
-				return "", false
-			}
-		}
-		p, ok := r.find(name)
-		if p.ref != literal {
-			p.repeats = r.split.Repeats(name)
-			found = append(found, p)
-			return mark, ok
-		}
-		if isJSON {
-			p.text = string(appendJSONText(nil, p.text))
-		}
-		return p.text, ok
-	})
-	if err != nil {
+	err = r.addText(&t, s)
+	return t.joinLiterals(), err
+}
+
+// compileJSON returns the template of a config's JSON. References stand only inside its strings.
+func (r *resolver) compileJSON(text []byte) (template, error) {
+	var config any
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	if err := decoder.Decode(&config); err != nil {
 		return template{}, err
 	}
-	t := template{json: isJSON, size: len(expanded)}
-	var from int
-	if isJSON {
-		for start, end := range listElements(expanded) {
-			before := strings.Count(expanded[from:start], mark)
-			inside := found[before : before+strings.Count(expanded[start:end], mark)]
-			if slices.ContainsFunc(inside, func(p part) bool { return p.repeats }) {
-				t.parts = append(t.parts, interleave(expanded[from:start], found)...)
-				t.parts = append(t.parts, part{ref: refRepeat, element: interleave(expanded[start:end], inside)})
-				from, found = end, found[before+len(inside):]
-			}
-		}
-	}
-	t.parts = append(t.parts, interleave(expanded[from:], found)...)
-	return t, nil
+	t := template{json: true}
+	err := r.addValue(&t, config)
+	return t.joinLiterals(), err
 }
 
-// interleave returns the parts of a text whose marks stand for the first of refs.
-func interleave(s string, refs []part) (parts []part) {
-	for i, text := range strings.Split(s, mark) {
-		if i > 0 {
-			parts = append(parts, refs[i-1])
+func (r *resolver) addValue(t *template, value any) (err error) {
+	switch value := value.(type) {
+	case string:
+		t.addLiteral(`"`)
+		err = r.addText(t, value)
+		t.addLiteral(`"`)
+	case []any:
+		t.addLiteral("[")
+		for i, element := range value {
+			t.addLiteral(","[:min(i, 1)])
+			err = cmp.Or(err, r.addElement(t, element))
 		}
-		if text != "" {
-			parts = append(parts, part{text: text})
+		t.addLiteral("]")
+	case map[string]any:
+		t.addLiteral("{")
+		for i, key := range slices.Sorted(maps.Keys(value)) {
+			t.addLiteral(","[:min(i, 1)])
+			err = cmp.Or(err, r.addValue(t, key))
+			t.addLiteral(":")
+			err = cmp.Or(err, r.addValue(t, value[key]))
 		}
+		t.addLiteral("}")
+	case nil:
+		t.addLiteral("null")
+	default: // a number or a bool
+		t.addLiteral(fmt.Sprint(value))
 	}
-	return parts
+	return err
 }
 
-// listElements yields the bounds of the strings in JSON that are elements of a list and contain a mark, with their quotes.
-func listElements(s string) iter.Seq2[int, int] {
-	return func(yield func(start, end int) bool) {
-		var open []byte // brackets
-		for i := 0; i < len(s); i++ {
-			switch s[i] {
-			case '[', '{':
-				open = append(open, s[i])
-			case ']', '}':
-				open = open[:len(open)-1]
-			case '"':
-				start := i
-				for i++; s[i] != '"'; i++ {
-					if s[i] == '\\' {
-						i++
-					}
-				}
-				inList := open[len(open)-1] == '['
-				if !inList || !strings.Contains(s[start:i], mark) {
-					continue
-				}
-				if !yield(start, i+1) {
-					return
-				}
-			}
+// addElement adds an element of a list. A string with a reference to each item is repeated for each.
+func (r *resolver) addElement(t *template, element any) error {
+	if text, isString := element.(string); isString {
+		if names, _ := sheaf.TemplateReferences(text); slices.ContainsFunc(names, r.split.Repeats) { // addValue reports the error
+			repeated := template{json: true}
+			err := r.addValue(&repeated, text)
+			t.parts, t.size = append(t.parts, part{ref: refRepeat, element: repeated.parts}), t.size+repeated.size
+			return err
 		}
 	}
+	return r.addValue(t, element)
+}
+
+func (r *resolver) addText(t *template, s string) error {
+	if _, err := sheaf.Expand(s, func(name string) (string, bool) { _, ok := r.find(name); return "", ok }); err != nil {
+		return err
+	}
+	for {
+		text, name, rest, found := sheaf.CutReference(s)
+		t.addContent(text)
+		if !found {
+			return nil
+		}
+		if p, _ := r.find(name); p.ref == literal {
+			t.addContent(p.text)
+		} else {
+			p.repeats = r.split.Repeats(name)
+			t.parts = append(t.parts, p)
+		}
+		s = rest
+	}
+}
+
+// addContent is like addLiteral, but escapes the text in JSON.
+func (t *template) addContent(text string) {
+	if t.json {
+		text = string(jsontext.Append(nil, text))
+	}
+	t.addLiteral(text)
+}
+
+func (t *template) addLiteral(text string) {
+	t.size += len(text)
+	t.parts = append(t.parts, part{text: text})
+}
+
+// joinLiterals joins the literal parts that follow each other, so that an execution appends few.
+func (t template) joinLiterals() template {
+	joined := template{size: t.size, json: t.json}
+	var text strings.Builder
+	flush := func() {
+		if text.Len() > 0 {
+			joined.parts = append(joined.parts, part{text: text.String()})
+			text.Reset()
+		}
+	}
+	for _, p := range t.parts {
+		if p.ref == literal {
+			text.WriteString(p.text)
+			continue
+		}
+		flush()
+		joined.parts = append(joined.parts, p)
+	}
+	flush()
+	return joined
 }
 
 // repeats reports whether t has an element for each item.
@@ -225,7 +255,7 @@ func (t template) appendTo(b []byte, v *values) []byte {
 		case p.ref == refRepeat:
 			b = template{parts: p.element, json: true}.appendEach(b, v)
 		case t.json:
-			b = appendJSONText(b, v.get(p))
+			b = jsontext.Append(b, v.get(p)) // drivers.DecodeConfig reads bytes that are not UTF-8
 		default:
 			b = append(b, v.get(p)...)
 		}
@@ -292,25 +322,4 @@ func (v *values) get(p part) string {
 		return item.tuple[p.text]
 	}
 	return p.text
-}
-
-// appendJSONText appends a text as the content of a JSON string. Bytes that are not UTF-8 stay as they are;
-// drivers.DecodeConfig reads them.
-func appendJSONText(b []byte, s string) []byte {
-	const hex = "0123456789abcdef"
-	from := 0
-	for i := range len(s) {
-		c := s[i]
-		if c >= ' ' && c != '"' && c != '\\' {
-			continue
-		}
-		b = append(b, s[from:i]...)
-		from = i + 1
-		if c < ' ' {
-			b = append(b, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
-		} else {
-			b = append(b, '\\', c)
-		}
-	}
-	return append(b, s[from:]...)
 }

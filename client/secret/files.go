@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -132,16 +133,7 @@ func writeFile(name string, value []byte) error {
 	}
 	// The directory of the run has only numbered directories, so no secret has this name.
 	temp := filepath.Join(filepath.Dir(filepath.Dir(name)), "new")
-	_ = os.Remove(temp) // left by a killed process
-	w, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400)
-	if err != nil {
-		return err
-	}
-	_, err = w.Write(value)
-	if err := errors.Join(err, w.Close()); err != nil {
-		return errors.Join(err, os.Remove(temp))
-	}
-	return os.Rename(temp, name)
+	return durable.ReplaceWith(name, bytes.NewReader(value), durable.Options{Mode: 0o400, Temp: temp})
 }
 
 // Remove removes the files of a run that has ended here.

@@ -67,7 +67,7 @@ func watchedSplits(job *sheaf.Job, in sheaf.Input) []sheaf.Split {
 			base = "/"
 		}
 		if base == "" || sheaf.PathWithin(in.Mount, base) || sheaf.PathWithin(base, in.Mount) {
-			found = []sheaf.Split{{BasePath: base, Glob: s.Glob, Match: s.Match, SkipHidden: s.SkipHidden}}
+			found = []sheaf.Split{{BasePath: base, Glob: s.Glob, Match: s.Match}}
 		}
 	}
 	if found == nil {
@@ -75,6 +75,7 @@ func watchedSplits(job *sheaf.Job, in sheaf.Input) []sheaf.Split {
 	}
 	for i := range found {
 		found[i].BatchSize, found[i].AllowEmpty = digestBatch, true
+		found[i].SkipHidden, found[i].SkipDotfiles = s.SkipHidden, s.SkipDotfiles
 	}
 	return found
 }

@@ -119,13 +119,14 @@ func TestDigestSkipsHiddenFiles(t *testing.T) {
 // one more changes the stored digests of the jobs that set it, and so starts them.
 func TestEachSplitFieldIsWatchedOrNot(t *testing.T) {
 	watched := map[string]sheaf.Split{
-		"BasePath":   {BasePath: "/in/a"},
-		"Glob":       {Glob: "/*.jpg"},
-		"Match":      {Match: sheaf.MatchDirs},
-		"SkipHidden": {SkipHidden: true},
-		"Combine":    {Combine: &sheaf.Combine{Over: &sheaf.Over{Input: "in", Glob: "/*"}}},
-		"Rows":       {Rows: &sheaf.Rows{Columns: []string{"n"}}}, // each partition reads the whole input
-		"Sweep":      {Sweep: []sheaf.Parameter{{Name: "n"}}},     // likewise
+		"BasePath":     {BasePath: "/in/a"},
+		"Glob":         {Glob: "/*.jpg"},
+		"Match":        {Match: sheaf.MatchDirs},
+		"SkipHidden":   {SkipHidden: true},
+		"SkipDotfiles": {SkipDotfiles: true},
+		"Combine":      {Combine: &sheaf.Combine{Over: &sheaf.Over{Input: "in", Glob: "/*"}}},
+		"Rows":         {Rows: &sheaf.Rows{Columns: []string{"n"}}}, // each partition reads the whole input
+		"Sweep":        {Sweep: []sheaf.Parameter{{Name: "n"}}},     // likewise
 	}
 	unwatched := map[string]sheaf.Split{
 		// These only arrange the files.

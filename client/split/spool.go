@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/data/shard"
-	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/tempfile"
 )
 
 // spool holds the chunks of a manifest under construction, for one writer and one reader, in an unlinked
@@ -29,7 +29,7 @@ type spoolEntry struct {
 }
 
 func newSpool(dir string) (*spool, error) {
-	f, err := source.CreateUnlinked(dir)
+	f, err := tempfile.Create(dir)
 	if err != nil {
 		return nil, fmt.Errorf("spool the shard manifest: %w", err)
 	}

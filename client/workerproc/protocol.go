@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/internal/jsontext"
 )
 
 // maxLine bounds a line from a worker in bytes. Results belong in files and logs, so a reply is short.
@@ -72,15 +74,10 @@ func appendString(b []byte, s string) []byte {
 	b = append(b, '"')
 	for len(s) > 0 {
 		r, n := utf8.DecodeRuneInString(s)
-		switch {
-		case r == '"' || r == '\\':
-			b = append(b, '\\', byte(r))
-		case r < ' ':
-			b = fmt.Appendf(b, `\u%04x`, r)
-		case r == utf8.RuneError && n == 1:
+		if r == utf8.RuneError && n == 1 {
 			b = fmt.Appendf(b, `\udc%02x`, s[0])
-		default:
-			b = append(b, s[:n]...)
+		} else {
+			b = jsontext.Append(b, s[:n])
 		}
 		s = s[n:]
 	}

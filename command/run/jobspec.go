@@ -15,8 +15,8 @@ import (
 
 // runJobspec hands the jobs of the request's file to the runner.
 func runJobspec(ctx context.Context, env target.Env, req *request.Request, t target.Target) (err error) {
-	ignored.Jobspec.Warn(env.UI, env.Command)
-	req.WarnIgnoredOnTarget(env.UI, env.Command)
+	ignored.Jobspec.Warn(env.UI, env.Flags)
+	req.WarnIgnoredOnTarget(env.UI, env.Flags)
 	r := &runner.Runner{Env: env, Style: runner.Shell, On: req.On, File: req.Jobspec.File, Uploads: req.OnCopies(), Only: req.Jobspec.Only,
 		Dir: req.Output.Dir, Bucket: req.Output.Bucket, Jobs: req.Tasks.Jobs, Rerun: req.Resume.Rerun, DryRun: req.Output.DryRun,
 		Secrets: req.Jobspec.Secrets, WarnUnsent: func(names []string) { req.WarnUnsent(env.UI, names) }}

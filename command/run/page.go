@@ -50,8 +50,6 @@ func withPage(ctx context.Context, env target.Env, req *request.Request, run fun
 			address = a.Address
 			if showsList {
 				printPage(env, req, address, pagePath)
-			} else if job.Name != "" { // the local target starts an agent for its only job, and does not call Submit
-				printPage(env, req, address, runPagePath+job.Name)
 			}
 			return use(a)
 		})

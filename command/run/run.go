@@ -18,11 +18,11 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 )
 
-// Bind adds the flags to the command of env, which has those of the targets, and returns the function that runs it.
-func Bind(env target.Env, on *target.Flags) func(c *cobra.Command, args []string) error {
-	flags := request.Bind(env.Command.Flags())
-	env.Builder.BindVariables(env.Command)
-	env.Builder.Params.Bind(env.Command)
+// Bind adds the flags to a command, which has those of the targets, and returns the function that runs it.
+func Bind(c *cobra.Command, env target.Env, on *target.Flags) func(c *cobra.Command, args []string) error {
+	flags := request.Bind(c.Flags())
+	env.Builder.BindVariables(c)
+	env.Builder.Params.Bind(c)
 	return func(c *cobra.Command, args []string) error {
 		kind, argument, err := on.Selected()
 		if err != nil {
@@ -81,7 +81,7 @@ func run(ctx context.Context, env target.Env, req *request.Request, kind target.
 		executor = local.New(env, req)
 	}
 	serve := func() error {
-		req.WarnIgnoredOnTarget(env.UI, env.Command)
+		req.WarnIgnoredOnTarget(env.UI, env.Flags)
 		if req.Feed {
 			defer linger(ctx)()
 			return feed.Serve(ctx, env.UI, req, tools, executor, calls)

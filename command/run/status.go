@@ -20,7 +20,7 @@ const maxCommandBytes = 1 << 10
 // command again in the background instead, where it gets here a second time.
 func withStatus(ctx context.Context, env target.Env, req *request.Request, run func(context.Context, target.Env) error) error {
 	if req.Output.DryRun && !req.Remote.Detach {
-		ignored.DryRun.Warn(env.UI, env.Command)
+		ignored.DryRun.Warn(env.UI, env.Flags)
 	}
 	if req.Feed || req.Output.DryRun || req.Remote.Detach {
 		return run(ctx, env)

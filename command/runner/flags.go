@@ -32,18 +32,18 @@ func (r *Runner) CheckFlags(c *cobra.Command) error {
 		return exit.Usagef("-timeout %s: must not be negative", r.Timeout)
 	}
 	if r.Hold {
-		ignored.Hold.Warn(r.UI, c)
+		ignored.Hold.Warn(r.UI, c.Flags())
 		return nil
 	}
 	if r.Detach {
-		ignored.Detach.Warn(r.UI, c)
+		ignored.Detach.Warn(r.UI, c.Flags())
 		return nil
 	}
 	if r.UI.Structured() {
-		ignored.Structured.Warn(r.UI, c)
+		ignored.Structured.Warn(r.UI, c.Flags())
 	}
 	if r.Dir == "" {
-		ignored.NoOutputDir.Warn(r.UI, c)
+		ignored.NoOutputDir.Warn(r.UI, c.Flags())
 	}
 	return userfile.CheckWritable(r.Dir)
 }
@@ -51,8 +51,8 @@ func (r *Runner) CheckFlags(c *cobra.Command) error {
 // WarnTemporary warns about settings that need a standing cluster, and about outputs that end with a temporary one.
 func (r *Runner) WarnTemporary(c *cobra.Command, job *sheaf.Job) {
 	rule, noOutputDir := ignored.OnTarget.With(r.On.Flag()), ignored.Discarded.With(r.On.Flag())
-	rule.Warn(r.UI, c, "namespace")
-	rule.Warn(r.UI, c, connection.AgentFlags...)
+	rule.Warn(r.UI, c.Flags(), "namespace")
+	rule.Warn(r.UI, c.Flags(), connection.AgentFlags...)
 	var defaults sheaf.Job
 	jobspec.Defaults(&defaults)
 	warnIfSet := func(name string, set bool) {
@@ -66,7 +66,7 @@ func (r *Runner) WarnTemporary(c *cobra.Command, job *sheaf.Job) {
 	if r.Dir != "" || job.Publish != nil {
 		return
 	}
-	noOutputDir.Warn(r.UI, c)
+	noOutputDir.Warn(r.UI, c.Flags())
 	collect, _ := c.Flags().GetBool("collect") // the builder defines the flag
 	var names []string
 	for _, o := range job.Results() {
@@ -88,12 +88,12 @@ func (r *Runner) WarnTemporary(c *cobra.Command, job *sheaf.Job) {
 func (r *Runner) WarnJobFlags(c *cobra.Command, job *sheaf.Job) {
 	switch {
 	case !job.Stands():
-		ignored.NotStanding.Warn(r.UI, c)
+		ignored.NotStanding.Warn(r.UI, c.Flags())
 	case !r.Now:
-		ignored.NoRun.Warn(r.UI, c)
+		ignored.NoRun.Warn(r.UI, c.Flags())
 	}
 	if !job.Reuse && job.Task.Worker == nil { // with workers, -rerun replaces those of earlier runs
-		ignored.NoReuse.Warn(r.UI, c)
+		ignored.NoReuse.Warn(r.UI, c.Flags())
 	}
 }
 

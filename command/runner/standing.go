@@ -48,7 +48,7 @@ func (s *session) store(ctx context.Context) error {
 		return s.start(ctx, stored[0])
 	}
 	warnStoredLimit(ctx, s.UI, client, stored[0].Namespace)
-	ignored.Standing.Warn(s.UI, s.Command)
+	ignored.Standing.Warn(s.UI, s.Flags)
 	return s.printStored(stored, names)
 }
 

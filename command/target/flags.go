@@ -63,7 +63,7 @@ func (f *Flags) WarnIgnored(env Env, selected Kind) {
 	for _, k := range f.kinds {
 		if k.Traits.Name != selected.Traits.Name {
 			others := slices.DeleteFunc(slices.Clone(k.Flags), func(name string) bool { return slices.Contains(selected.Flags, name) })
-			ignored.OtherTarget.With(k.Traits.Name).Warn(env.UI, env.Command, others...)
+			ignored.OtherTarget.With(k.Traits.Name).Warn(env.UI, env.Flags, others...)
 		}
 	}
 }

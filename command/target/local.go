@@ -8,8 +8,10 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // LocalTraits are those of this machine.
@@ -26,24 +28,57 @@ type Local struct{ Env Env }
 // Slots implements [Target].
 func (Local) Slots() (int, bool) { return 0, false }
 
-// Connect implements [Target], for the jobs of a jobspec. The agent of a command depends on its items, so package execution starts that.
+// Connect implements [Target].
 func (t Local) Connect(ctx context.Context, work Work, use func(Connection) error) error {
-	opts := localagent.Options{Shell: work.Shell, Grants: work.Grants}
+	opts := localagent.Options{Shell: work.Shell, Grants: work.Grants, Engine: work.Engine, HasChosenEngine: work.IsLocalCommand}
 	c := localConnection{state: work.State, limitsTasks: len(work.Jobs) == 1 && work.Shell == nil}
 	if !c.limitsTasks {
 		opts.MoreJobs = work.Jobs[1:]
 	}
+	c.env = t.Env
+	if work.NamesLast {
+		c.last = work.State
+	}
 	serve := func(a *localagent.Agent) error {
-		c.ownAgent = ownAgent{env: t.Env, agent: a}
-		if work.NamesLast {
-			c.last = work.State
-		}
+		c.agent = a
 		return use(c)
+	}
+	if work.IsLocalCommand {
+		return withCommandDir(func(last *statedir.Dir, dataDir string) error {
+			c.last, opts.DataDir = last, dataDir
+			return t.Env.WithAgent(ctx, work.Jobs[0], opts, serve)
+		})
 	}
 	if work.State == nil {
 		return t.Env.WithAgent(ctx, work.Jobs[0], opts, serve)
 	}
 	return keptAgent{t.Env, work.State}.run(ctx, work.Jobs[0], opts, serve)
+}
+
+// minScratchBytes holds the logs of most runs.
+const minScratchBytes = 2 << 30
+
+// withCommandDir calls use with the directory for the agent of a command, and the state through which `last` finds it.
+func withCommandDir(use func(state *statedir.Dir, dataDir string) error) error {
+	state, err := statedir.OpenTemporary()
+	if err != nil { // then only `last` does not work
+		return use(nil, "")
+	}
+	defer state.Close()
+	if netfs.Has(state.Path) { // a full quota would stop the agent, and each task would cost round trips
+		isUsable := false
+		err := localagent.WithScratchDir(state, func() bool { return isUsable }, func(dir string) error {
+			if free, _ := userfile.FreeSpace(dir); free < minScratchBytes {
+				return nil
+			}
+			isUsable = true
+			return use(state, dir)
+		})
+		if isUsable {
+			return err
+		}
+	}
+	return use(state, state.AgentDir())
 }
 
 // ownAgent is the part of a connection that all agents in this process share.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -47,7 +48,7 @@ func (k keptAgent) run(ctx context.Context, job *sheaf.Job, opts localagent.Opti
 		return err
 	}
 	k.env.UI.Warnf("the state of earlier runs is corrupt and was discarded, so everything runs: %v", err)
-	if err := statedir.RemoveAll(opts.DataDir); err != nil {
+	if err := rmtree.Tree(opts.DataDir); err != nil {
 		return err
 	}
 	return k.env.WithAgent(ctx, job, opts, run)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
@@ -40,8 +40,9 @@ type Kind struct {
 
 // Env is what a target needs of the command line.
 type Env struct {
-	UI      *output.UI
-	Command *cobra.Command
+	UI *output.UI
+	// Flags are those of the command, for warnings about flags without effect.
+	Flags   *pflag.FlagSet
 	Builder *flagjob.Builder
 	Conn    *connection.Settings
 	// Status is where the command reports its progress to `agent job`. It may be nil.
@@ -84,7 +85,7 @@ type Target interface {
 
 // Work is what a connection is for.
 type Work struct {
-	Jobs []*sheaf.Job // of a jobspec; nil for a command
+	Jobs []*sheaf.Job // nil for a command on other machines
 	// State, if set, is what the next command with these jobs finds. A standing cluster lists its unfinished runs there. Any other keeps
 	// all its data there, so that outputs are reused.
 	State *statedir.Dir
@@ -92,6 +93,9 @@ type Work struct {
 	Grants localagent.Grants
 	// Shell, if set, makes tasks on this machine behave like commands of the caller's shell.
 	Shell *localagent.Shell
+	// IsLocalCommand means that the job runs a command in place. It has no State, and Engine, if any, starts its containers.
+	IsLocalCommand bool
+	Engine         *localagent.Engine
 	// NamesLast means that `last` may refer to a run also if its cluster ends with the command.
 	NamesLast bool
 }

@@ -79,7 +79,7 @@ func (f *Flag) add(c *cobra.Command, usage string, action func(*command) error) 
 		c.Flags().StringArray(binaryFlag, nil, "with -via: the agent's `FILE` for a host of another architecture")
 		c.PostRun = func(c *cobra.Command, _ []string) {
 			if !c.Flags().Changed(flagName) {
-				ignored.NoVia.Warn(f.ui, c)
+				ignored.NoVia.Warn(f.ui, c.Flags())
 			}
 		}
 	}

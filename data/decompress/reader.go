@@ -1,5 +1,5 @@
-// Package decompress reads files that consist of gzip members or zstd frames, and reports where each begins. Tables,
-// records and archives share it, so that they accept the same files and detect the same corruption.
+// Package decompress detects and reads compressed files. For gzip and zstd it also reports where each member or frame begins. Tables,
+// records, archives and images share it, so that they accept the same files and detect the same corruption.
 package decompress
 
 import (
@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
@@ -19,28 +18,6 @@ import (
 
 // readBuffer is the buffer size in bytes for compressed data.
 const readBuffer = 64 << 10
-
-// TrimSuffix returns a path without the suffix of a compression.
-func TrimSuffix(file string) string {
-	for _, suffix := range []string{".gz", ".bgz", ".bgzf", ".gzip", ".zst", ".zstd"} {
-		if n := len(file) - len(suffix); n > 0 && file[n-1] != '/' && strings.EqualFold(file[n:], suffix) {
-			return file[:n]
-		}
-	}
-	return file
-}
-
-// Detect detects gzip and zstd by the first bytes of a file. Other files count as plain.
-func Detect(prefix []byte) string {
-	switch {
-	case bytes.HasPrefix(prefix, []byte{0x1f, 0x8b, 8}):
-		return sheaf.Gzip
-	case bytes.HasPrefix(prefix, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(prefix) >= 4 && prefix[0]&0xf0 == 0x50 &&
-		bytes.Equal(prefix[1:4], []byte{0x2a, 0x4d, 0x18}):
-		return sheaf.Zstd // pzstd begins its files with a skippable frame
-	}
-	return ""
-}
 
 // Reader decompresses a file that consists of any number of gzip members or zstd frames. A call of Read returns
 // content of one member only.

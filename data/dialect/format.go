@@ -2,26 +2,23 @@ package dialect
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"regexp"
+
+	"github.com/sheaf-run/agent/data/decompress"
 )
 
 // Parquet is what [BinaryFormat] returns for a Parquet file.
 const Parquet = "a Parquet file"
 
 // binaryFormats are the formats that users mistake for tables, by their first bytes. A pattern must not match text: a
-// column may be called PAR1 or BZh.
+// column may be called PAR1.
 var binaryFormats = []struct {
 	magic       string
 	rest        *regexp.Regexp
 	description string
 }{
-	{"\x1f\x8b\x08", nil, "compressed by gzip"},
-	{"\x28\xb5\x2f\xfd", nil, "compressed by zstd"},
-	{"\x50\x2a\x4d\x18", nil, "compressed by zstd"}, // pzstd
-	{"BZh", regexp.MustCompile(`^[1-9](1AY&SY|\x17rE8P)`), "compressed by bzip2"},
-	{"\xfd7zXZ\x00", nil, "compressed by xz"},
-	{"\x04\x22\x4d\x18", nil, "compressed by lz4"},
 	{"PK\x03\x04", nil, "a spreadsheet or a zip archive"},
 	{"\xd0\xcf\x11\xe0\xa1\xb1", nil, "a spreadsheet"},
 	{"PAR1", regexp.MustCompile(`^[\x00-\x08\x0e-\x1e]`), Parquet},
@@ -31,6 +28,9 @@ var binaryFormats = []struct {
 
 // BinaryFormat describes a file that is not text by its first bytes, as in "compressed by xz". It returns "" for others.
 func BinaryFormat(prefix []byte) string {
+	if compression := decompress.Format(prefix); compression != "" {
+		return "compressed by " + compression
+	}
 	for _, f := range binaryFormats {
 		if rest, ok := bytes.CutPrefix(prefix, []byte(f.magic)); ok && (f.rest == nil || f.rest.Match(rest)) {
 			return f.description
@@ -39,67 +39,45 @@ func BinaryFormat(prefix []byte) string {
 	return ""
 }
 
-// Encoding is the layout of a text's code units.
+// Encoding is the layout of the code units in a file that is cut or concatenated as it is.
 type Encoding struct {
-	Width     int // bytes in a unit: 1 for UTF-8 and other supersets of ASCII, 2 for UTF-16, 4 for UTF-32
+	Width     int // bytes in a unit: 1 for UTF-8 and other supersets of ASCII, 2 for UTF-16
 	BigEndian bool
-	Mark      int // bytes of the byte order mark of UTF-16 or UTF-32
+	Mark      int // bytes of the byte order mark of UTF-16
 }
 
-// unmarkedUnits is how many ASCII characters a text without a byte order mark must begin with to count as UTF-16 or UTF-32.
-const unmarkedUnits = 2
-
-// DetectEncoding returns the encoding of a text by its beginning.
+// DetectEncoding returns the encoding of a text by its byte order mark.
 func DetectEncoding(prefix []byte) Encoding {
-	wide := []Encoding{{Width: 4}, {Width: 4, BigEndian: true}, {Width: 2}, {Width: 2, BigEndian: true}}
-	for _, e := range wide {
-		if len(prefix) >= e.Width && e.Unit(prefix) == 0xfeff {
-			e.Mark = e.Width
-			return e
-		}
-	}
-	for _, e := range wide {
-		if n := unmarkedUnits * e.Width; len(prefix) >= n && !bytes.ContainsAny(e.ASCII(prefix[:n]), "\x00\x7f") {
-			if text := e.ASCII(prefix); bytes.ContainsAny(text, "\r\n") && bytes.IndexByte(text, 0) < 0 {
-				return e
-			}
-		}
+	if isBig := bytes.HasPrefix(prefix, []byte("\xfe\xff")); isBig || bytes.HasPrefix(prefix, []byte("\xff\xfe")) {
+		return Encoding{Width: 2, BigEndian: isBig, Mark: 2}
 	}
 	return Encoding{Width: 1}
 }
 
-// String returns the name of the encoding, as iconv takes it.
-func (e Encoding) String() string {
-	name := fmt.Sprint("UTF-", 8*e.Width)
-	switch {
-	case e.Width == 1 || e.Mark > 0:
-		return name
-	case e.BigEndian:
-		return name + "BE"
-	}
-	return name + "LE"
+// WideText describes a text for which [BeginsWithNUL] is true.
+const WideText = "UTF-32, or UTF-16 without a byte order mark"
+
+// BeginsWithNUL reports whether one of the first two characters is NUL. The byte of a newline ends no line in such a file.
+func BeginsWithNUL(prefix []byte) bool {
+	e := DetectEncoding(prefix)
+	return bytes.IndexByte(e.ASCII(prefix[e.Mark:min(len(prefix), e.Mark+2*e.Width)]), 0) >= 0
 }
 
-// Unit returns the code unit that b begins with.
-func (e Encoding) Unit(b []byte) rune {
-	var unit uint32
-	for i := range e.Width {
-		if !e.BigEndian {
-			i = e.Width - 1 - i
-		}
-		unit = unit<<8 | uint32(b[i])
-	}
-	return rune(unit)
-}
+// String returns the name of the encoding, as iconv takes it.
+func (e Encoding) String() string { return fmt.Sprint("UTF-", 8*e.Width) }
 
 // ASCII returns one byte for each code unit of a text: its ASCII character, or DEL. Records end at the same units in both.
 func (e Encoding) ASCII(text []byte) []byte {
 	if e.Width == 1 {
 		return text
 	}
-	out := make([]byte, len(text)/e.Width)
+	var order binary.ByteOrder = binary.LittleEndian
+	if e.BigEndian {
+		order = binary.BigEndian
+	}
+	out := make([]byte, len(text)/2)
 	for i := range out {
-		out[i] = byte(min(uint32(e.Unit(text[i*e.Width:])), 0x7f))
+		out[i] = byte(min(order.Uint16(text[2*i:]), 0x7f))
 	}
 	return out
 }

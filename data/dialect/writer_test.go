@@ -28,7 +28,7 @@ func randomStyle(r *rand.Rand) style {
 		separator: pick(r, ",", ",", ";", "\t", "\t", "|"), lineEnd: pick(r, "\n", "\n", "\r\n", "\r"),
 		quotes:   pick(r, sheaf.QuotesDouble, sheaf.QuotesDouble, sheaf.QuotesBackslash, sheaf.QuotesEscape),
 		quoteAll: r.IntN(4) == 0, noFinalNewline: r.IntN(5) == 0,
-		encoding:    pick(r, "UTF-8", "UTF-8", "UTF-8", "UTF-8", "UTF-8 BOM", "UTF-16LE BOM", "UTF-16BE BOM", "UTF-16LE", "UTF-32LE BOM"),
+		encoding:    pick(r, "UTF-8", "UTF-8", "UTF-8", "UTF-8", "UTF-8 BOM", "UTF-16LE BOM", "UTF-16BE BOM"),
 		compression: pick(r, "", "", "", "", "gzip", "bgzip", "zstd"),
 	}
 	if s.separator == "\t" && r.IntN(2) == 0 {
@@ -111,8 +111,6 @@ func (s style) text(table [][]string) []byte {
 		out, _ = binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune(text)))
 	case "UTF-16BE":
 		out, _ = binary.Append(nil, binary.BigEndian, utf16.Encode([]rune(text)))
-	case "UTF-32LE":
-		out, _ = binary.Append(nil, binary.LittleEndian, []rune(text))
 	default:
 		out = []byte(text)
 	}

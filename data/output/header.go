@@ -73,13 +73,13 @@ func TrimHeader(f *sheaf.File, lines int) bool {
 	return false
 }
 
-// TailSize is the number of trailing bytes that show whether a file's last line is terminated: one unit of UTF-32.
-const TailSize = 4
+// TailSize is the number of trailing bytes that show whether a file's last line is terminated: one unit of UTF-16.
+const TailSize = 2
 
 // LacksNewline reports whether the last line of a file with this header is unterminated. tail has the file's last bytes.
 func LacksNewline(header string, end []byte) bool {
 	e, lineEnd := Layout(header)
-	return len(end) < e.Width || e.Unit(end[len(end)-e.Width:]) != rune(lineEnd)
+	return len(end) < e.Width || e.ASCII(end[len(end)-e.Width:])[0] != lineEnd
 }
 
 // Layout returns the encoding and the line end of a file with this header.

@@ -11,11 +11,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"path"
 	"slices"
 
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -40,14 +40,11 @@ func (r *Reader) convertList(ctx context.Context, dir string, m *Manifest, to io
 		return err
 	}
 	defer list.Close()
-	spool, err := os.CreateTemp(r.TempDir, "published-*")
+	spool, err := tempfile.Create(r.TempDir)
 	if err != nil {
 		return fmt.Errorf("spool the list of files: %w", err)
 	}
 	defer spool.Close()
-	if err := os.Remove(spool.Name()); err != nil {
-		return fmt.Errorf("spool the list of files: %w", err)
-	}
 	sum := sha256.New()
 	sections, problem, err := spoolList(io.TeeReader(list, sum), dir, m.Outputs, spool)
 	switch {

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -81,14 +82,11 @@ func Write(ctx context.Context, p Destination, in Input) (root string, err error
 	if err := clearEarlier(ctx, p, in.Run, in.Attempt); err != nil {
 		return "", err
 	}
-	spool, err := os.CreateTemp(in.Dir, "publish-*")
+	spool, err := tempfile.Create(in.Dir)
 	if err != nil {
 		return "", fmt.Errorf("spool the list of files: %w", err)
 	}
 	defer spool.Close()
-	if err := os.Remove(spool.Name()); err != nil {
-		return "", fmt.Errorf("spool the list of files: %w", err)
-	}
 	list := bufio.NewWriterSize(spool, 256<<10)
 	listWriter := io.MultiWriter(list, w.hash)
 	if dir, ok := p.(*dirDestination); ok && dir.packed {

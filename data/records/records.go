@@ -78,6 +78,9 @@ func checkPrefix(b []byte) error {
 	default:
 		return unreadable(format, "convert it to text, plain or compressed by bgzip; or leave records out, so that each file is read whole")
 	}
+	if dialect.BeginsWithNUL(b) {
+		return unreadable(dialect.WideText, "convert it to UTF-8 with iconv")
+	}
 	if e := dialect.DetectEncoding(b); e.Width > 1 {
 		return unreadable(e.String()+" text", fmt.Sprintf("convert it with iconv -f %s -t UTF-8", e))
 	}

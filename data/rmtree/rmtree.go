@@ -1,4 +1,5 @@
-// Package rmtree deletes directories that tasks have written to, and checks whether they are empty.
+//go:build linux
+
 package rmtree
 
 import (

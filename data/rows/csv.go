@@ -35,7 +35,7 @@ func (r *reader) readCSV(name string, o Options) error {
 	}
 	detected := detect(o.Settings)
 	if o.NoHeader && detected.Separator == '|' && o.Separator == "" &&
-		detected.Preamble <= len(dialect.ByteOrderMark) && !bytes.ContainsAny(blocks[0], `,"`) {
+		detected.Preamble == 0 && !bytes.ContainsAny(blocks[0], `,"`) {
 		detected = detect(dialect.Settings{Separator: ",", Quotes: o.Quotes}) // a list of commands or patterns looks the same
 		r.warn(`each line is read as one value` + "\n" + `if "|" is the separator, set separator = "|" (-separator '|')`)
 	}
@@ -46,7 +46,7 @@ func (r *reader) readCSV(name string, o Options) error {
 	}
 	t.scanner = dialect.NewScanner(detected.Dialect)
 	t.scanner.Keep = maxLine
-	if detected.Preamble > len(dialect.ByteOrderMark) {
+	if detected.Preamble > 0 {
 		commentLines++
 	}
 	t.scanner.Line += int64(commentLines)
@@ -71,16 +71,15 @@ func (r *reader) readCSV(name string, o Options) error {
 
 // cutComments removes the comments above the names of a table's columns, and returns how many lines that were. The line "sep=;" stays.
 func cutComments(name string, text []byte) (rest []byte, lines int) {
-	unmarked := bytes.TrimPrefix(text, []byte(dialect.ByteOrderMark))
-	preamble := dialect.ReadHead(name, unmarked).Preamble
+	preamble := dialect.ReadHead(name, text).Preamble
 	for len(preamble) > 0 && !strings.HasPrefix(preamble[len(preamble)-1], "#") {
 		preamble = preamble[:len(preamble)-1]
 	}
 	if len(preamble) == 0 {
 		return text, 0
 	}
-	rest = unmarked[len(strings.Join(preamble, "")):]
-	if dialect.HasSeparatorLine(unmarked) {
+	rest = text[len(strings.Join(preamble, "")):]
+	if dialect.HasSeparatorLine(text) {
 		return append([]byte(preamble[0]), rest...), len(preamble) - 1
 	}
 	return rest, len(preamble)
@@ -100,7 +99,7 @@ type csvReader struct {
 var placeholder = []byte{0xff}
 
 // wideSeparator matches the line "sep=§".
-var wideSeparator = regexp.MustCompile(`^\x{FEFF}?sep=([^\x00-\x7f\x{FFFD}])[\r\n]`)
+var wideSeparator = regexp.MustCompile(`^sep=([^\x00-\x7f\x{FFFD}])[\r\n]`)
 
 // readAll returns the text in at least one block.
 func (t *csvReader) readAll() (blocks [][]byte, err error) {

@@ -5,34 +5,18 @@ import (
 	"strconv"
 	"unicode"
 	"unicode/utf16"
+
+	"github.com/sheaf-run/agent/internal/jsontext"
 )
 
 // AppendJSON appends a row of UTF-8 values as a JSON array. It escapes only what JSON requires.
 func AppendJSON[T string | []byte](b []byte, row []T) []byte {
-	const hexDigits = "0123456789abcdef"
 	b = append(b, '[')
 	for n, v := range row {
 		if n > 0 {
 			b = append(b, ',')
 		}
-		b = append(b, '"')
-		for i := range len(v) {
-			switch c := v[i]; {
-			case c == '"' || c == '\\':
-				b = append(b, '\\', c)
-			case c >= ' ':
-				b = append(b, c)
-			case c == '\n':
-				b = append(b, `\n`...)
-			case c == '\r':
-				b = append(b, `\r`...)
-			case c == '\t':
-				b = append(b, `\t`...)
-			default:
-				b = append(b, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&15])
-			}
-		}
-		b = append(b, '"')
+		b = append(jsontext.Append(append(b, '"'), v), '"')
 	}
 	return append(b, ']')
 }

@@ -117,13 +117,13 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 	defer text.Close()
 	r.in = text.Reader
 	prefix, _ := r.in.Peek(blockSize) // OpenText has reported its errors
-	name := decompress.TrimSuffix(r.name)
+	name := decompress.TrimAnySuffix(r.name)
 	kind := strings.ToLower(filepath.Ext(name))
 	if kind == ".xlsx" || kind == ".xls" || kind == ".ods" {
 		return r.invalid(0, "is a spreadsheet", "save it as CSV")
 	}
 	if problem := dialect.BinaryFormat(prefix); problem != "" {
-		return r.invalid(0, "is "+problem, "save it as CSV, plain or compressed once by gzip or zstd")
+		return r.invalid(0, "is "+problem, "save it as CSV, plain or compressed once by gzip, zstd, xz or bzip2")
 	}
 	separated, objects := o.Settings != dialect.Settings{}, kind == ".jsonl" || kind == ".ndjson"
 	if separated && (o.Null || objects) {
@@ -143,7 +143,6 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 	case kind == ".json" && !objects:
 		return r.invalid(0, "is not a table", "write an object on each line, and name the file .jsonl: `jq -c '.[]'` does that")
 	}
-	text.SkipByteOrderMark()
 	if !objects {
 		return r.readList(text.LineEnd)
 	}
@@ -155,7 +154,6 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 
 // findNames reports whether a text has one of the names, as a column of its header or as a key of one of its first JSON objects.
 func findNames(prefix []byte, names []string) (inHeader, inObject bool) {
-	prefix = bytes.TrimPrefix(prefix, []byte(dialect.ByteOrderMark))
 	if bytes.HasPrefix(bytes.TrimSpace(prefix), []byte("{")) {
 		return false, hasKey(prefix, names)
 	}
@@ -260,9 +258,9 @@ func (r *reader) notText(line int64, column int, value []byte) error {
 
 func (r *reader) nulHint() string {
 	if r.options.NullFlag == "" || r.objects {
-		return "remove it"
+		return "remove it, or save the file as UTF-8"
 	}
-	return "if NUL bytes end the values, as with find -print0, add " + r.options.NullFlag
+	return "if NUL bytes end the values, as with find -print0, add " + r.options.NullFlag + "; otherwise save the file as UTF-8"
 }
 
 // keyLength returns the length of a row's key.

@@ -8,21 +8,22 @@ import (
 
 	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/internal/textfile"
 )
 
 // ErrTooLong is the error of reading more than MaxTable bytes from a [Text].
 var ErrTooLong = errors.New("the table is too large")
 
-// Text is the content of a list or table, decompressed and converted from UTF-16 or UTF-32.
+// Text is the content of a list or table, decompressed and decoded.
 type Text struct {
 	*bufio.Reader
 	// LineEnd is '\r' if the text has only such line ends, and otherwise '\n', which any number of '\r' may precede.
 	LineEnd byte
 
-	decompressor *decompress.Reader
+	decompressor io.ReadCloser
 }
 
-// OpenText detects how a list or table was saved. With null, NUL bytes end its values, and so are no sign of an encoding. The caller
+// OpenText detects how a list or table was saved. With null, NUL bytes end its values, which are names of files and not text. The caller
 // must close the result.
 func OpenText(ctx context.Context, in io.Reader, null bool) (*Text, error) {
 	t := &Text{}
@@ -38,17 +39,16 @@ func (t *Text) detect(ctx context.Context, in io.Reader, null bool) error {
 	if err != nil {
 		return err
 	}
-	if compression := decompress.Detect(prefix); compression != "" {
-		if t.decompressor, err = decompress.NewReader(ctx, t.Reader, compression, 0); err != nil {
+	if compression := decompress.Format(prefix); decompress.IsSupported(compression) {
+		if t.decompressor, err = decompress.Open(ctx, t.Reader, compression); err != nil {
 			return err
 		}
 		if prefix, err = t.open(ctx, t.decompressor); err != nil {
 			return err
 		}
 	}
-	encoding := dialect.DetectEncoding(prefix)
-	if encoding.Width > 1 && !null {
-		if prefix, err = t.open(ctx, dialect.NewDecoder(t.Reader, encoding)); err != nil {
+	if !null {
+		if prefix, err = t.open(ctx, textfile.NewReader(t.Reader)); err != nil {
 			return err
 		}
 	}
@@ -66,18 +66,10 @@ func (t *Text) open(ctx context.Context, in io.Reader) ([]byte, error) {
 	return prefix, nil
 }
 
-// SkipByteOrderMark skips the mark, if the text begins with one.
-func (t *Text) SkipByteOrderMark() {
-	prefix, _ := t.Peek(len(dialect.ByteOrderMark)) // the next read reports the error
-	if string(prefix) == dialect.ByteOrderMark {
-		_, _ = t.Discard(len(prefix)) // they are buffered
-	}
-}
-
 // Close releases the decompressor.
 func (t *Text) Close() {
 	if t.decompressor != nil {
-		t.decompressor.Close()
+		_ = t.decompressor.Close() // it only reads
 	}
 }
 

@@ -36,7 +36,7 @@ type atomSink interface{ put(*Atom) error }
 
 // matchRoot matches the root of the tree, which listings do not contain.
 func (c *collector) matchRoot() {
-	if c.rule.base != "/" || !c.rule.glob.isRoot() {
+	if c.rule.base != "/" || !c.rule.glob.IsRoot() {
 		return
 	}
 	root := sheaf.Entry{Path: "/", Kind: sheaf.EntryDir, Input: -1}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/glob"
 )
 
 // maxExamples is how many paths a message gives as examples.
@@ -103,13 +104,11 @@ func (r *Rule) isHidden(e *sheaf.Entry) bool {
 		start = max(start, len(r.inputs[e.Input].Mount))
 	}
 	for name := range strings.SplitSeq(e.Path[min(start, len(e.Path)):], "/") {
-		spells := func(s segment) bool {
-			_, literal := s.literals[name]
-			return literal || s.match(name) &&
-				slices.ContainsFunc(s.wildcards, func(w wildcard) bool { return strings.HasPrefix(w.prefix+w.glob, ".") })
+		spells := func(s glob.Segment) bool {
+			return s.Match(name) && slices.ContainsFunc(s.Starts(), func(start string) bool { return strings.HasPrefix(start, ".") })
 		}
 		if strings.HasPrefix(name, ".") &&
-			!slices.ContainsFunc(r.glob.patterns, func(p []segment) bool { return slices.ContainsFunc(p, spells) }) {
+			!slices.ContainsFunc(r.glob.Patterns, func(p []glob.Segment) bool { return slices.ContainsFunc(p, spells) }) {
 			return true
 		}
 	}
@@ -218,7 +217,7 @@ func (s *diagnostics) emptyError(numDropped int64) error {
 		if s.rule.warnOfDirs {
 			e.Field, e.Hint = s.rule.field+".glob", s.deepGlobHint()
 		}
-		if s.rule.glob.dirsOnly {
+		if s.rule.glob.DirsOnly {
 			e.Hint = "leave out the slash at the end of the glob to take " + other
 		}
 	default:

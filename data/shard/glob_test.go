@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/glob"
 )
 
 // globMatches matches a path below the base with a parsed glob, like doublestar.Match.
@@ -50,6 +51,12 @@ func TestGlobLanguage(t *testing.T) {
 		{`/\{a,b\}`, []string{"{a,b}"}, []string{"a"}},
 		{`/a\?`, []string{"a?"}, []string{"ab"}},
 		{`/[\]]`, []string{"]"}, []string{`\`}},
+		{"/{a}", []string{"a"}, []string{"{a}"}},
+		{"/{08..10}", []string{"08", "10"}, []string{"8", "11"}},
+		{"/[[:digit:]_]x", []string{"1x", "_x"}, []string{"ax", "d]x"}},
+		{"/[]a]", []string{"]", "a"}, []string{"b"}},
+		{"/[a-]", []string{"-", "a"}, []string{"b"}},
+		{"/[+-0]", []string{"+", ".", "0"}, []string{"1"}},
 		{"/A", []string{"A"}, []string{"a"}},
 		{"//a///b", []string{"a/b"}, nil},
 		{"/./a/./b", []string{"a/b"}, nil},
@@ -99,13 +106,13 @@ func TestMalformedGlobs(t *testing.T) {
 		{"/a/**b/c", "shares its segment"},
 		{"/a\x00", "is not text"},
 		{"/\xff", "is not text"},
-		{"/" + strings.Repeat("a", maxGlob), "4097 bytes"},
+		{"/" + strings.Repeat("a", glob.MaxBytes), "4097 bytes"},
 		{strings.Repeat("/a", 64), "segments"},
 		{"/" + strings.Repeat("{a,b}", 11), "too many patterns"},
 		{"/" + strings.Repeat("{", 2000) + strings.Repeat("}", 2000), ""},
 		{strings.Repeat("/{a/b,c/d}", 11), "too many patterns"},
 	} {
-		_, err := parseGlob(c.glob)
+		err := (&Rule{inputs: []sheaf.Input{{Mount: "/b"}}}).setGlob("", c.glob, "")
 		var e *sheaf.Error
 		if c.wantText == "" {
 			continue // checks only that parsing is fast and does not panic
@@ -181,7 +188,7 @@ func FuzzGlob(f *testing.F) {
 			}
 			return
 		}
-		if !doublestar.ValidatePattern(formatted) {
+		if !glob.IsExtended(formatted) && !doublestar.ValidatePattern(formatted) {
 			t.Fatalf("malformed glob %q: got no error, want one", formatted)
 		}
 		p := "/b/" + strings.Trim(path, "/")

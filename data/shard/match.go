@@ -4,9 +4,8 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
+	"github.com/sheaf-run/agent/sheaf/glob"
 )
 
 // matchState is the state of a match while descending the tree. For each pattern of a rule, bit i is set if the first i
@@ -21,9 +20,9 @@ func (r *Rule) initState(to matchState) {
 }
 
 // closure lets each ** match zero segments.
-func closure(p []segment, state uint64) uint64 {
+func closure(p []glob.Segment, state uint64) uint64 {
 	for i := range p {
-		if p[i].deep && state>>i&1 != 0 {
+		if p[i].IsDeep && state>>i&1 != 0 {
 			state |= 1 << (i + 1)
 		}
 	}
@@ -35,10 +34,10 @@ func (r *Rule) step(from, to matchState, name string) (normalized bool) {
 	for i, p := range r.patterns {
 		to[i] = stepOne(p, from[i], name)
 	}
-	if isASCII(name) || norm.NFC.IsNormalString(name) || !utf8.ValidString(name) {
+	composed, differs := glob.Composed(name)
+	if !differs {
 		return false
 	}
-	composed := norm.NFC.String(name)
 	for i, p := range r.patterns {
 		if more := stepOne(p, from[i], composed) &^ to[i]; more != 0 {
 			to[i] |= more
@@ -48,34 +47,23 @@ func (r *Rule) step(from, to matchState, name string) (normalized bool) {
 	return normalized
 }
 
-func stepOne(p []segment, state uint64, name string) (to uint64) {
+func stepOne(p []glob.Segment, state uint64, name string) (to uint64) {
 	for rest := state; rest != 0; rest &= rest - 1 {
 		i := bits.TrailingZeros64(rest)
 		switch {
-		case i == len(p):
-		case p[i].deep:
-			if !p[i].skipsHidden || !strings.HasPrefix(name, ".") {
-				to |= 1 << i
-			}
-		case p[i].match(name):
+		case i == len(p), !p[i].Match(name):
+		case p[i].IsDeep:
+			to |= 1 << i
+		default:
 			to |= 1 << (i + 1)
 		}
 	}
 	return closure(p, to)
 }
 
-func isASCII(s string) bool {
-	for i := range len(s) {
-		if s[i] >= utf8.RuneSelf {
-			return false
-		}
-	}
-	return true
-}
-
 // accepts reports whether a path with this state and depth names is a match.
 func (r *Rule) accepts(state matchState, depth int) bool {
-	if depth <= r.baseDepth && !r.glob.isRoot() {
+	if depth <= r.baseDepth && !r.glob.IsRoot() {
 		return false // only "/" matches the base itself, although ** may match zero names
 	}
 	for i, p := range r.patterns {

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"math/bits"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -20,29 +19,11 @@ func (r *Rule) Prefix(dir string) string {
 	for i, state := range m.stateAt(len(m.ends) - 1) {
 		for ; state != 0; state &= state - 1 {
 			if next := bits.TrailingZeros64(state); next < len(r.patterns[i]) {
-				starts = r.patterns[i][next].appendStarts(starts)
+				starts = append(starts, r.patterns[i][next].Starts()...)
 			}
 		}
 	}
 	return commonASCIIPrefix(starts)
-}
-
-// appendStarts appends the fixed beginning of each alternative of the segment.
-func (s *segment) appendStarts(starts []string) []string {
-	if s.deep {
-		return append(starts, "")
-	}
-	for name := range s.literals {
-		starts = append(starts, name)
-	}
-	for _, w := range s.wildcards {
-		if w.glob == "" {
-			starts = append(starts, w.prefix)
-		} else {
-			starts = append(starts, w.glob[:strings.IndexAny(w.glob, `*?[\`)])
-		}
-	}
-	return starts
 }
 
 // commonASCIIPrefix ends before other characters, because names also match in their composed form.

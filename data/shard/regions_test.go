@@ -52,7 +52,7 @@ func TestSplitSettingsOverRegions(t *testing.T) {
 		"Combine Rows Sweep Listed", // rejected at submission
 		"BasePath AllowEmpty",       // ListingJob, CheckRegions
 		"BatchSize MaxBytes Stable", // limits, which still hold
-		"Match GroupRest Each Records Header Separator Quotes Stdin SkipHidden", // apply to each file separately
+		"Match GroupRest Each Records Header Separator Quotes Stdin SkipHidden SkipDotfiles", // apply to each file separately
 	} {
 		for name := range strings.FieldsSeq(fields) {
 			decided[name] = true

@@ -8,9 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/text/unicode/norm"
-
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/glob"
 )
 
 // Rule is a job's compiled split.
@@ -23,10 +22,10 @@ type Rule struct {
 	base      string // absolute, clean
 	baseDepth int    // number of names in base
 	globText  string // the glob as written
-	glob      *glob
-	patterns  [][]segment // base and glob together, from "/"
-	files     bool        // files can be atoms
-	dirs      bool        // directories can be atoms
+	glob      *glob.Glob
+	patterns  [][]glob.Segment // base and glob together, from "/"
+	files     bool             // files can be atoms
+	dirs      bool             // directories can be atoms
 
 	batch             int   // atoms per partition; 0 is unlimited
 	maxBytes          int64 // 0 is unlimited
@@ -35,12 +34,26 @@ type Rule struct {
 	groupBy           *regexp.Regexp
 	groupRest         string // one of sheaf.GroupRest…
 	allowEmpty        bool
-	skipHidden        bool
+	dots              glob.Dots
 	inputsOutsideBase []string // inputs outside the base
 
 	field       string // its field in the job
 	onlyInput   int32  // index of the only input, or everyInput
 	combination *combination
+}
+
+// maxSegments limits base path and glob together, so that the matching positions in a pattern fit in one word.
+const maxSegments = 63
+
+// dots returns which wildcards of a split match a leading dot.
+func dots(s *sheaf.Split) glob.Dots {
+	switch {
+	case s.SkipDotfiles:
+		return glob.SkipDotfiles
+	case s.SkipHidden:
+		return glob.SkipDotDirs
+	}
+	return glob.MatchDotfiles
 }
 
 // everyInput marks a glob for all inputs.
@@ -69,7 +82,7 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 	}
 	r := &Rule{
 		inputs: job.WithoutBroadcasts().Inputs, batch: s.BatchSize, maxBytes: int64(s.MaxBytes), partitions: s.Partitions, stable: s.Stable,
-		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, skipHidden: s.SkipHidden, field: "split", onlyInput: everyInput,
+		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, dots: dots(s), field: "split", onlyInput: everyInput,
 	}
 	if s.Columns() != nil || s.Rows != nil {
 		return r, userErrors(checkValues(s), checkListed(job))
@@ -114,8 +127,9 @@ func userErrors(errs ...error) []*sheaf.Error {
 func (r *Rule) setGlob(base, globText, match string) (err error) {
 	r.globText = globText
 	baseErr := r.setBase(base)
-	if r.glob, err = parseGlob(globText); err != nil {
-		return errors.Join(baseErr, err, checkMatch(match))
+	if r.glob, err = glob.Compile(globText, r.dots); err != nil {
+		invalidGlob, _ := errors.AsType[*sheaf.Error](err)
+		return errors.Join(baseErr, invalidGlob.WithField("split.glob"), checkMatch(match))
 	}
 	if err := errors.Join(baseErr, r.setMatch(match)); err != nil {
 		return err
@@ -166,17 +180,14 @@ func (r *Rule) setBase(base string) error {
 
 // setPatterns combines the base and the glob.
 func (r *Rule) setPatterns() error {
-	var base []segment
+	var base []glob.Segment
 	for _, name := range strings.Split(r.base, "/") {
 		if name != "" {
-			base = append(base, segment{literals: map[string]struct{}{name: {}, norm.NFC.String(name): {}}})
+			base = append(base, glob.Literal(name))
 		}
 	}
-	for _, p := range r.glob.patterns {
+	for _, p := range r.glob.Patterns {
 		p = append(slices.Clone(base), p...)
-		for i := range p {
-			p[i].skipsHidden = r.skipHidden
-		}
 		if len(p) > maxSegments {
 			return sheaf.Invalid.Errorf("base_path and glob have %d segments together", len(p)).WithField("split.glob").
 				WithLimit(strconv.Itoa(maxSegments)).WithHint("use ** for many levels")
@@ -188,7 +199,7 @@ func (r *Rule) setPatterns() error {
 
 // WarnOfSkippedDirs makes the split warn about directories that the glob matches, and whose files it does not. It is for callers
 // that chose sheaf.MatchFiles themselves.
-func (r *Rule) WarnOfSkippedDirs() { r.warnOfDirs = !r.glob.deep }
+func (r *Rule) WarnOfSkippedDirs() { r.warnOfDirs = !r.glob.IsDeep }
 
 func checkMatch(match string) error {
 	switch match {
@@ -203,12 +214,12 @@ func (r *Rule) setMatch(match string) error {
 	if err := checkMatch(match); err != nil {
 		return err
 	}
-	whole := r.glob.isRoot()
+	whole := r.glob.IsRoot()
 	switch {
 	case match == sheaf.MatchFiles && whole:
 		return invalid("split.match", fmt.Sprintf("glob %q is the whole tree, a directory, and match is \"files\"", r.globText),
 			`write glob = "/**" for every file`)
-	case match == sheaf.MatchFiles && r.glob.dirsOnly:
+	case match == sheaf.MatchFiles && r.glob.DirsOnly:
 		return invalid("split.match", fmt.Sprintf("glob %q ends in a slash, which means directories, and match is \"files\"", r.globText),
 			"leave out the slash")
 	case match == sheaf.MatchFiles:
@@ -217,9 +228,9 @@ func (r *Rule) setMatch(match string) error {
 		r.dirs = true
 	case whole:
 		r.files, r.dirs = true, true // the base may be a file
-	case r.glob.dirsOnly:
+	case r.glob.DirsOnly:
 		r.dirs = true
-	case r.glob.deep && match == "":
+	case r.glob.IsDeep && match == "":
 		r.files = true
 	default:
 		r.files, r.dirs = true, true

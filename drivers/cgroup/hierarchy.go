@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -27,7 +29,7 @@ type hierarchies map[string]hierarchy
 
 // mountedHierarchies returns the hierarchies that this process sees.
 func mountedHierarchies() (hierarchies, error) {
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := mountinfo.GetMounts(mountinfo.FSTypeFilter("cgroup", "cgroup2"))
 	if err != nil {
 		return nil, fmt.Errorf("find cgroups: %w", err)
 	}
@@ -35,14 +37,14 @@ func mountedHierarchies() (hierarchies, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find cgroups: %w", err)
 	}
-	return parseHierarchies(string(mounts), string(groups)), nil
+	return parseHierarchies(mounts, string(groups)), nil
 }
 
 // defaultMountRoot is where systemd and container runtimes mount cgroups.
 const defaultMountRoot = "/sys/fs/cgroup"
 
-// parseHierarchies reads the formats of proc_pid_mountinfo(5) and cgroups(7).
-func parseHierarchies(mountinfo, groups string) hierarchies {
+// parseHierarchies combines the mounts with this process's groups, in the format of cgroups(7).
+func parseHierarchies(mounts []*mountinfo.Info, groups string) hierarchies {
 	own := map[string]string{}
 	for line := range strings.Lines(groups) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
@@ -55,34 +57,27 @@ func parseHierarchies(mountinfo, groups string) hierarchies {
 		}
 	}
 	all := hierarchies{}
-	for line := range strings.Lines(mountinfo) {
-		// The root of the mount and the mount point are the fourth and the fifth field. Type, source and options follow a
-		// lone dash.
-		before, after, _ := strings.Cut(line, " - ")
-		left, right := strings.Fields(before), strings.Fields(after)
-		if len(left) < 5 || len(right) < 3 {
-			continue
-		}
-		if strings.HasPrefix(left[3], "/..") {
+	for _, m := range mounts {
+		if strings.HasPrefix(m.Root, "/..") {
 			continue // the machine's own tree in a container with a cgroup namespace: programs cannot start there
 		}
 		var names []string
-		switch right[0] {
+		switch m.FSType {
 		case "cgroup2":
 			names = []string{unified}
 		case "cgroup":
-			names = slices.DeleteFunc(strings.Split(right[2], ","), func(option string) bool {
+			names = slices.DeleteFunc(strings.Split(m.VFSOptions, ","), func(option string) bool {
 				return !slices.Contains([]string{"memory", "pids", "cpu", systemd}, option)
 			})
 		}
 		for _, name := range names {
 			// Network plugins mount the tree a second time elsewhere.
 			if existing, ok := all[name]; ok && sheaf.PathWithin(existing.mount, defaultMountRoot) &&
-				!sheaf.PathWithin(left[4], defaultMountRoot) {
+				!sheaf.PathWithin(m.Mountpoint, defaultMountRoot) {
 				continue
 			}
-			h := hierarchy{mount: left[4]}
-			if group, root := own[name], left[3]; group != "" && sheaf.PathWithin(group, root) {
+			h := hierarchy{mount: m.Mountpoint}
+			if group, root := own[name], m.Root; group != "" && sheaf.PathWithin(group, root) {
 				h.ownGroup = path.Join("/", strings.TrimPrefix(group, root))
 			}
 			all[name] = h

@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/moby/sys/mountinfo"
+
 	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
@@ -62,7 +64,7 @@ func delegate(t *testing.T, dir string) {
 // newV2Tree returns the tree that a process in a group of a v2 hierarchy finds.
 func newV2Tree(t *testing.T, mount, group string) *Tree {
 	t.Helper()
-	tree, err := parseHierarchies("30 23 0:26 / "+mount+" rw - cgroup2 cgroup2 rw\n", "0::"+group+"\n").tree()
+	tree, err := hierarchiesOf(t, "30 23 0:26 / "+mount+" rw - cgroup2 cgroup2 rw\n", "0::"+group+"\n").tree()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,7 +240,7 @@ func TestHierarchies(t *testing.T) {
 35 25 0:31 /other /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids
 36 25 0:27 / /run/network/cgroup rw - cgroup2 cgroup2 rw
 `
-	got := parseHierarchies(host, "9:name=systemd:/a.service\n8:pids:/\n4:memory:/docker/1/x\n2:cpu,cpuacct:/docker/1\n0::/b\n")
+	got := hierarchiesOf(t, host, "9:name=systemd:/a.service\n8:pids:/\n4:memory:/docker/1/x\n2:cpu,cpuacct:/docker/1\n0::/b\n")
 	want := hierarchies{
 		unified: {"/sys/fs/cgroup/unified", "/b"}, systemd: {"/sys/fs/cgroup/systemd", "/a.service"},
 		"cpu": {"/sys/fs/cgroup/cpu,cpuacct", "/docker/1"}, "memory": {"/sys/fs/cgroup/memory", "/x"}, "pids": {"/sys/fs/cgroup/pids", ""},
@@ -246,10 +248,10 @@ func TestHierarchies(t *testing.T) {
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("hierarchies are\n%v, want\n%v", got, want)
 	}
-	if got := parseHierarchies("160 158 0:26 /../.. /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n", "0::/\n"); len(got) != 0 {
+	if got := hierarchiesOf(t, "160 158 0:26 /../.. /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n", "0::/\n"); len(got) != 0 {
 		t.Errorf("tree outside the cgroup namespace: got %v, want none", got)
 	}
-	got = parseHierarchies("160 158 0:26 / /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids\n", "8:pids:/../other\n")
+	got = hierarchiesOf(t, "160 158 0:26 / /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids\n", "8:pids:/../other\n")
 	if own := got["pids"].ownGroup; own != "" {
 		t.Errorf("process outside the cgroup namespace: got its group %q, want none", own)
 	}
@@ -263,4 +265,13 @@ func TestWeights(t *testing.T) {
 			t.Errorf("%d MHz are %d shares and weight %d, want %d and %d", tc.mhz, s, w, tc.shares, tc.weight)
 		}
 	}
+}
+
+func hierarchiesOf(t *testing.T, table, groups string) hierarchies {
+	t.Helper()
+	mounts, err := mountinfo.GetMountsFromReader(strings.NewReader(table), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return parseHierarchies(mounts, groups)
 }

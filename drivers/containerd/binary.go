@@ -3,12 +3,13 @@ package containerd
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/durable"
 )
 
 // binary returns a path of the agent's program that containerd can mount. The program of an agent in a pod may exist only
@@ -71,22 +72,5 @@ func copyProgram(to string) error {
 		return err
 	}
 	defer from.Close()
-	return writeAtomic(to, from, 0o755)
-}
-
-// writeAtomic creates a file that is never visible with partial content.
-func writeAtomic(path string, content io.Reader, mode os.FileMode) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "new-")
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, content)
-	err = errors.Join(err, f.Chmod(mode), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-	}
-	return err
+	return durable.ReplaceWith(to, from, durable.Options{Mode: 0o755})
 }

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"context"
 	"io"
 	"time"
 
@@ -36,7 +37,9 @@ func SetIdleTTL(d *Driver, idle time.Duration) { d.idleTTL = idle }
 func Owner(d *Driver) string { return d.owner }
 
 // Decompress reads an archive with any supported compression.
-func Decompress(archive io.Reader) (io.ReadCloser, error) { return decompress(archive) }
+func Decompress(archive io.Reader) (io.ReadCloser, error) {
+	return openTar(context.Background(), archive)
+}
 
 // SeccompArchitectures returns the machines whose system calls the programs of a prepared image may use.
 func SeccompArchitectures(d *Driver, handle string) ([]specs.Arch, error) {

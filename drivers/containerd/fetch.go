@@ -75,7 +75,7 @@ func (f *Fetcher) Source(ref string, req *driverpb.PrepareRequest) (*Source, err
 	}
 	return &Source{Key: name + " " + accessID(secret), Fixed: fixed,
 		Resolve: func(ctx context.Context, store content.Store) (*Image, error) {
-			return f.resolve(ctx, store, name, reference.Domain(parsed), secret)
+			return f.resolve(ctx, store, name, parsed.Name(), secret)
 		}}, nil
 }
 
@@ -100,7 +100,7 @@ func readArchive(ctx context.Context, store content.Store, path string) (*Image,
 
 // importIndex reads an archive into a store.
 func importIndex(ctx context.Context, store content.Store, file *os.File) (v1.Descriptor, error) {
-	tar, err := decompress(file)
+	tar, err := openTar(ctx, file)
 	if err != nil {
 		return v1.Descriptor{}, unreadableArchive(err)
 	}
@@ -112,8 +112,8 @@ func importIndex(ctx context.Context, store content.Store, file *os.File) (v1.De
 	return index, nil
 }
 
-func (f *Fetcher) resolve(ctx context.Context, store content.Store, name, domain string, secret []byte) (*Image, error) {
-	route, err := f.registries.newRoute(ctx, domain, secret)
+func (f *Fetcher) resolve(ctx context.Context, store content.Store, name, repository string, secret []byte) (*Image, error) {
+	route, err := f.registries.newRoute(ctx, repository, secret)
 	if err != nil {
 		return nil, err
 	}

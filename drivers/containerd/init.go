@@ -18,6 +18,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/reaper"
 	"github.com/sheaf-run/agent/drivers/supervisor"
+	"github.com/sheaf-run/agent/internal/durable"
 )
 
 // initPath is the path of PID 1 in a container. It reaps the orphans of the container's program.
@@ -96,5 +97,5 @@ func writeByDigest(dir string, data []byte, mode fs.FileMode) (string, error) {
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
-	return path, writeAtomic(path, bytes.NewReader(data), mode)
+	return path, durable.ReplaceWith(path, bytes.NewReader(data), durable.Options{Mode: mode})
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/registry"
 	"github.com/sheaf-run/agent/internal/stall"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -68,7 +69,7 @@ func (d *Driver) fromRegistry(
 	if err != nil {
 		return resolvedImage{}, err
 	}
-	domain, name := reference.Domain(parsed), parsed.String()
+	repository, name := parsed.Name(), parsed.String()
 	if pinned := req.GetPinnedDigest(); pinned != "" { // the registry has granted this run access
 		tag := name
 		name = reference.TrimNamed(parsed).String() + "@" + pinned
@@ -84,7 +85,7 @@ func (d *Driver) fromRegistry(
 	}
 	var waited time.Duration
 	for retry := 0; ; retry++ {
-		img, err := d.pull(ctx, conn, snapshotter, name, domain, secret)
+		img, err := d.pull(ctx, conn, snapshotter, name, repository, secret)
 		if err == nil {
 			return resolvedImage{image: img, digest: img.Target().Digest.String()}, nil
 		}
@@ -121,7 +122,7 @@ func parseReference(ref string, secret []byte) (reference.Named, error) {
 		return nil, invalid("this is not an image reference: "+err.Error(),
 			`write it as in "docker.io/library/alpine:3", or oci-archive:PATH`)
 	}
-	_, err = parseCredentials(secret, reference.Domain(parsed))
+	_, err = registry.ParseSecret(secret, parsed.Name())
 	return parsed, err
 }
 
@@ -144,8 +145,9 @@ func accessLabel(target digest.Digest, secret []byte) string {
 }
 
 // pull makes one attempt. Its error is an *outage if the registry did not respond about the image.
-func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, name, domain string, secret []byte) (client.Image, error) {
-	route, err := d.registries.newRoute(ctx, domain, secret)
+func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, name, repository string,
+	secret []byte) (client.Image, error) {
+	route, err := d.registries.newRoute(ctx, repository, secret)
 	if err != nil {
 		return nil, err
 	}
@@ -228,9 +230,9 @@ func (r *resolver) classify(err error, route *route) error {
 		return unsupportedPlatform()
 	case errdefs.IsNotFound(err), errors.Is(err, docker.ErrInvalidAuthorization):
 		return invalid("the registry has no such image, or denies access to it",
-			"check the name and the tag; for an image that is not public "+route.keys.remedy()+saveHint)
+			"check the name and the tag; for an image that is not public "+route.keys.Remedy()+saveHint)
 	case status.StatusCode == http.StatusUnauthorized, status.StatusCode == http.StatusForbidden:
-		return invalid("the registry rejects the credentials for it", route.keys.remedy())
+		return invalid("the registry rejects the credentials for it", route.keys.Remedy())
 	}
 	return sheaf.Unavailable.New("pull it").WithCause(err)
 }

@@ -9,9 +9,9 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -22,6 +22,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/sheaf-run/agent/data/source/httpio"
+	"github.com/sheaf-run/agent/internal/registry"
 	"github.com/sheaf-run/agent/internal/stall"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -29,6 +30,8 @@ import (
 const (
 	// HostsVariable is the environment variable that overrides defaultHostsDir.
 	HostsVariable = "SHEAF_CONTAINERD_HOSTS_DIR"
+	// DockerConfigVariable is the environment variable that names a docker config with the node's credentials.
+	DockerConfigVariable = "SHEAF_CONTAINERD_DOCKER_CONFIG"
 	// defaultHostsDir has a directory for each registry with mirrors or certificates, as for containerd's other clients.
 	defaultHostsDir = "/etc/containerd/certs.d"
 )
@@ -39,23 +42,6 @@ const (
 	headerTimeout = 30 * time.Second
 	stallTimeout  = 30 * time.Second // without progress in a body
 )
-
-// checkAddress returns an error for addresses that cannot be a registry's: clouds serve credentials at link-local
-// addresses to every caller inside.
-func checkAddress(address string) error {
-	path, err := netip.ParseAddrPort(address)
-	if err != nil {
-		return fmt.Errorf("address of the registry: %w", err)
-	}
-	ip := path.Addr().Unmap()
-	if ip.IsLinkLocalUnicast() || ip.IsMulticast() || ip.IsUnspecified() || ip == metadataIPv6 {
-		return sheaf.Invalid.Errorf("%s is no address of a registry", ip).WithField("config.image").WithHint("name a registry by its host")
-	}
-	return nil
-}
-
-// metadataIPv6 is the IPv6 address of one cloud's metadata service, in addition to 169.254.169.254.
-var metadataIPv6 = netip.MustParseAddr("fd00:ec2::254")
 
 // registries has the node's settings for registries, and the state of their rate limits.
 type registries struct {
@@ -71,7 +57,7 @@ type registries struct {
 // dialer checks every address, of redirects too, after names are resolved.
 func (r *registries) dialer() *net.Dialer {
 	return &net.Dialer{Timeout: dialTimeout, Control: func(_, address string, _ syscall.RawConn) error {
-		if err := checkAddress(address); err != nil || r.beforeDial == nil {
+		if err := registry.CheckAddress(address); err != nil || r.beforeDial == nil {
 			return err
 		}
 		return r.beforeDial(address)
@@ -86,7 +72,8 @@ func (r *registries) limitStalls(base http.RoundTripper) http.RoundTripper {
 // route is the way to one registry for one pull.
 type route struct {
 	hosts    []docker.RegistryHost // the mirrors, and last the registry
-	keys     *keychain
+	keys     *registry.Keychain
+	account  string // equal for equal logins
 	throttle *httpio.Throttle
 	outage   atomic.Pointer[outage] // of a host other than a mirror
 	// anonymous is the same route without the user's login, if this one has it. A login may have expired, and a public image needs none.
@@ -94,27 +81,28 @@ type route struct {
 }
 
 // newRoute reads the node's settings for a registry. They may change between pulls.
-func (r *registries) newRoute(ctx context.Context, domain string, secret []byte) (*route, error) {
-	rt, err := r.routeWith(ctx, domain, secret, r.dockerConfig)
+func (r *registries) newRoute(ctx context.Context, repository string, secret []byte) (*route, error) {
+	rt, err := r.routeWith(ctx, repository, secret, r.dockerConfig)
 	if err != nil || !r.userLogins || r.dockerConfig != "" || len(secret) > 0 {
 		return rt, err
 	}
-	rt.keys.isUser = true
-	file := findLogin(domain)
+	rt.keys.IsUser = true
+	file := registry.UserFile(repository)
 	if file == "" {
 		return rt, nil
 	}
-	loggedIn, err := r.routeWith(ctx, domain, nil, file)
+	loggedIn, err := r.routeWith(ctx, repository, nil, file)
 	if err != nil {
 		return nil, err
 	}
-	loggedIn.keys.isUser, loggedIn.anonymous = true, rt
+	loggedIn.keys.IsUser, loggedIn.anonymous = true, rt
 	return loggedIn, nil
 }
 
 // routeWith returns the route with a job's secret and the credentials in a docker config. Both may be empty.
-func (r *registries) routeWith(ctx context.Context, domain string, secret []byte, dockerConfig string) (*route, error) {
-	keys, err := newKeychain(domain, secret, dockerConfig)
+func (r *registries) routeWith(ctx context.Context, repository string, secret []byte, dockerConfig string) (*route, error) {
+	domain, _, _ := strings.Cut(repository, "/")
+	keys, err := registry.NewKeychain(repository, secret, dockerConfig)
 	if err != nil {
 		return nil, err
 	}
@@ -122,15 +110,15 @@ func (r *registries) routeWith(ctx context.Context, domain string, secret []byte
 	if _, err := os.Stat(dir); err != nil && r.hostsDir != "" {
 		return nil, sheaf.Unavailable.New("read the node's client.containerd.hosts_dir").WithCause(err)
 	}
-	rt := &route{keys: keys, throttle: &r.throttle}
+	rt := &route{keys: keys, account: accessID(keys.Source), throttle: &r.throttle}
 	options := hostsfile.HostOptions{
 		HostDir: hostsfile.HostDirFromRoot(dir),
 		Credentials: func(host string) (string, string, error) {
-			if !slices.ContainsFunc(rt.hosts, func(h docker.RegistryHost) bool { return registryDomain(h.Host) == registryDomain(host) }) {
+			if !slices.ContainsFunc(rt.hosts, func(h docker.RegistryHost) bool { return registry.Host(h.Host) == registry.Host(host) }) {
 				return "", "", nil // the target of a redirect
 			}
-			found, err := keys.lookup(ctx, host)
-			return found.user, found.password, err
+			found, err := keys.Lookup(ctx, host)
+			return found.User, found.Password, err
 		},
 		UpdateClient: func(c *http.Client) error {
 			if base, ok := c.Transport.(*http.Transport); ok {
@@ -216,7 +204,7 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 
 func (t *transport) send(req *http.Request) (*http.Response, error) {
 	ctx, host, throttle := req.Context(), req.URL.Host, t.route.throttle
-	account := host + " " + t.route.keys.id // registries count requests by account
+	account := host + " " + t.route.account // registries count requests by account
 	limited := func() error {
 		return &outage{host: host, cause: "it limits requests", until: throttle.Until(account)}
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/proctree"
+	"github.com/sheaf-run/agent/internal/procstat"
 )
 
 const (
@@ -67,7 +68,7 @@ func (t *slot) background(e *execution, c *child) []int {
 		})
 	}
 	return t.orphans.find(session, func(orphan int) []int {
-		switch startTime := statField(orphan, statStartTime); {
+		switch startTime := procstat.Read(orphan).Starttime; {
 		case startTime != 0 && startTime < c.since:
 			return nil
 		case hasSession(orphan, orphan): // it may have forked before it left the session

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/proctree"
+	"github.com/sheaf-run/agent/internal/procstat"
 	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
@@ -61,7 +61,7 @@ func unprotect(e *execution) {
 
 // isProtected reports whether a process may belong to an unfinished execution.
 func isProtected(pid int) bool {
-	startTime := statField(pid, statStartTime)
+	startTime := procstat.Read(pid).Starttime
 	unfinished.Lock()
 	defer unfinished.Unlock()
 	for _, since := range unfinished.since {
@@ -253,21 +253,6 @@ func hasEnv(pid int, prefix string) bool {
 func processEnv(pid int) []byte {
 	env, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ") // it may be gone, or another user's
 	return append([]byte{0}, env...)
-}
-
-// statStartTime is a field of proc_pid_stat(5), in clock ticks since the machine's boot.
-const statStartTime = 22
-
-// statField returns a number in /proc/PID/stat; 0 if the process is gone.
-func statField(pid, field int) uint64 {
-	stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	// The second field is the name in parentheses, which may contain anything.
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) <= field-3 {
-		return 0
-	}
-	n, _ := strconv.ParseUint(fields[field-3], 10, 64)
-	return n
 }
 
 // cwdUnder reports whether the working directory of a process is dir or below it.

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/moby/sys/mountinfo"
+
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/pod"
@@ -123,9 +125,9 @@ func (m mounts) each(index int, do func(name string) error) error {
 
 // mountPoints include those of the user and of webhooks, such as /run/secrets/….
 var mountPoints = sync.OnceValue(func() (points []string) {
-	table, _ := os.ReadFile("/proc/self/mountinfo") // every container has it
-	for line := range strings.Lines(string(table)) {
-		points = append(points, strings.ReplaceAll(strings.Fields(line)[4], `\040`, " "))
+	mounts, _ := mountinfo.GetMounts(nil) // every container has /proc
+	for _, m := range mounts {
+		points = append(points, m.Mountpoint)
 	}
 	return points
 })

@@ -11,6 +11,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 
+	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -52,6 +53,9 @@ func checkHeader(head []byte) *fault {
 }
 
 func describeFileType(head []byte) string {
+	if format := decompress.Format(head); format != "" {
+		return "a " + format + " file"
+	}
 	for _, k := range []struct{ prefix, name string }{
 		{"\x7fELF", "an ELF program"},
 		{"MZ", "a Windows program"},
@@ -59,7 +63,6 @@ func describeFileType(head []byte) string {
 		{"!<arch>", "an archive of object files"},
 		{"#!", "a script"},
 		{"(module", "WebAssembly's text form; convert it with wat2wasm"},
-		{"\x1f\x8b", "a gzip file"},
 		{"PK\x03\x04", "a zip archive"},
 		{"<", "a page of HTML or XML"},
 	} {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/sheaf-run/agent/internal/procstat"
 )
 
 // oomKills returns how many processes the kernel has killed for memory, in any cgroup; 0 if it does not
@@ -67,16 +69,4 @@ func killLeftovers(line []string) {
 }
 
 // parentPid returns the parent's ID, 0 if the process is gone.
-func parentPid(pid int) int {
-	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return 0
-	}
-	// The name in parentheses may contain anything; the fields after it are plain.
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) < 2 {
-		return 0
-	}
-	ppid, _ := strconv.Atoi(fields[1])
-	return ppid
-}
+func parentPid(pid int) int { return procstat.Read(pid).PPID }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -54,10 +55,10 @@ func Parse(name string, src []byte) (*Policy, error) {
 		return nil, sheaf.TooLarge.Errorf("policy %q has %d bytes", name, len(src)).WithField("rules").WithLimitf("%d bytes", MaxRules).
 			WithHint("split it into several policies; a token can have many")
 	}
+	src = textfile.Decode(src)
 	if i := bytes.IndexByte(src, 0); i >= 0 || !utf8.Valid(src) {
 		return nil, sheaf.Invalid.Errorf("policy %q is not valid UTF-8", name).WithField("rules")
 	}
-	src = bytes.TrimPrefix(src, []byte("\ufeff"))
 	src = bytes.ReplaceAll(src, []byte("\r\n"), []byte("\n"))
 	if err := checkLiterals(name, src); err != nil {
 		return nil, err

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-	_ "time/tzdata" // the machine may have no time zones
 
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -1,10 +1,8 @@
 package cron
 
 import (
-	"io/fs"
 	"strings"
 	"testing"
-	"testing/fstest"
 	"time"
 )
 
@@ -39,25 +37,10 @@ func TestOtherDialects(t *testing.T) {
 	}
 }
 
-// TestNewerZonesWin: a machine with old time zone rules does not shift schedules, and one with newer rules is heeded.
-func TestNewerZonesWin(t *testing.T) {
-	tokyo, err := fs.ReadFile(newZoneDatabase(fstest.MapFS{}).sources[0], "Asia/Tokyo")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for version, want := range map[string]string{"# version 2019a\n": "CET", "": "CET", "# version 2999a\n# more": "JST"} {
-		d := newZoneDatabase(fstest.MapFS{"tzdata.zi": {Data: []byte(version)}, "Europe/Berlin": {Data: tokyo}})
-		zone, err := d.load("Europe/Berlin")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, _ := time.Date(2026, 1, 1, 0, 0, 0, 0, zone).Zone(); got != want {
-			t.Errorf("machine with %q: got %s, want %s", version, got, want)
-		}
-		for _, name := range []string{"Europe", "../etc/passwd", "tzdata.zi", "Local"} {
-			if _, err := d.load(name); err == nil {
-				t.Errorf("%s: got a zone, want an error", name)
-			}
+func TestInvalidZones(t *testing.T) {
+	for _, name := range []string{"Europe", "../etc/passwd", "tzdata.zi", "Local"} {
+		if _, err := Parse("0 0 * * *", name); err == nil {
+			t.Errorf("%s: got a zone, want an error", name)
 		}
 	}
 }

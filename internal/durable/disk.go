@@ -1,13 +1,18 @@
 package durable
 
 import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
 	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // Disk syncs the files of one owner, and counts the syncs. A nil Disk syncs without counting.
@@ -84,18 +89,41 @@ func (d *Disk) MkdirAll(dir string, perm fs.FileMode) error {
 // WriteFile replaces a file atomically: after a power failure it has its old content or the new one. Only its owner
 // can read it.
 func (d *Disk) WriteFile(path string, data []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
+	return d.Replace(path, bytes.NewReader(data), Options{})
+}
+
+// Options are the details of a replacement.
+type Options struct {
+	Mode     fs.FileMode // 0 for 0600
+	Modified time.Time   // zero for now
+	// Temp names the temporary file, if only one process replaces the file at a time. Kills then leave at most one behind.
+	Temp string
+}
+
+// Replace writes a temporary file, and renames it to path.
+func (d *Disk) Replace(path string, content io.Reader, o Options) error {
+	temp := cmp.Or(o.Temp, filepath.Join(filepath.Dir(path), ".new-"+rand.Text()))
+	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) && os.Remove(temp) == nil {
+		f, err = os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	}
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write(data); err == nil {
+	if _, err = io.Copy(f, content); err == nil && o.Mode != 0 {
+		err = f.Chmod(o.Mode)
+	}
+	if err == nil {
 		err = d.Do(f.Sync)
 	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = d.Rename(f.Name(), path)
+	if err = errors.Join(err, f.Close()); err == nil && !o.Modified.IsZero() {
+		err = os.Chtimes(temp, o.Modified, o.Modified)
+	}
+	if err == nil {
+		err = d.Rename(temp, path)
 	}
 	if err != nil {
-		_ = os.Remove(f.Name()) // it is gone if only the last sync failed
+		_ = os.Remove(temp) // it is gone if only the last sync failed
 	}
 	return err
 }

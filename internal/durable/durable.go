@@ -4,8 +4,9 @@
 package durable
 
 import (
+	"bytes"
+	"io"
 	"io/fs"
-	"os"
 )
 
 // defaultDisk is the Disk of owners that do not count their syncs.
@@ -26,12 +27,10 @@ func WriteFile(path string, data []byte) error { return defaultDisk.WriteFile(pa
 // Replace replaces a file atomically, without a sync: it outlasts a crash of the process, but not a power failure. Only its owner can
 // read it, and only one process may replace it at a time.
 func Replace(path string, data []byte) error {
-	err := os.WriteFile(path+".new", data, 0o600)
-	if err == nil {
-		err = os.Rename(path+".new", path)
-	}
-	if err != nil {
-		_ = os.Remove(path + ".new") // the disk may be full
-	}
-	return err
+	return ReplaceWith(path, bytes.NewReader(data), Options{Temp: path + ".new"})
+}
+
+// ReplaceWith is like [Disk.Replace], without a sync.
+func ReplaceWith(path string, content io.Reader, o Options) error {
+	return Temporary().Replace(path, content, o)
 }

@@ -70,7 +70,7 @@ func (c *Claim) IsProof() bool { return c.isGlobal || !c.isBlank || hasExpired(c
 
 // Sign writes this process into the file, and gives signs of life until Close.
 func (c *Claim) Sign() error {
-	_, start := readProcess("self")
+	_, start := readProcess(os.Getpid())
 	_, err := c.WriteAt(fmt.Appendf(nil, "%q %d %s %t %s\n", hostName(), os.Getpid(), hostTag(), c.isGlobal, start), 0)
 	if err == nil && netfs.Has(filepath.Dir(c.Name())) {
 		err = c.Sync()

@@ -1,25 +1,22 @@
 package filelock
 
 import (
-	"bytes"
-	"os"
 	"strconv"
-	"strings"
+
+	"github.com/sheaf-run/agent/internal/procstat"
 )
 
 // hasEnded reports whether a PID is certainly that of a zombie, or of another process than the one with a start time, which may be "".
 func hasEnded(pid int, start string) bool {
-	state, actual := readProcess(strconv.Itoa(pid))
+	state, actual := readProcess(pid)
 	return state == "Z" || start != "" && actual != "" && actual != start
 }
 
-// readProcess returns the state and the start time of an entry of /proc, or "".
-func readProcess(name string) (state, start string) {
-	const startField = 19                             // after the program's name
-	data, _ := os.ReadFile("/proc/" + name + "/stat") // only Linux has it
-	fields := strings.Fields(string(data[bytes.LastIndexByte(data, ')')+1:]))
-	if len(fields) <= startField {
+// readProcess returns the state and the start time of a process, or "".
+func readProcess(pid int) (state, start string) {
+	stat := procstat.Read(pid)
+	if stat.State == "" {
 		return "", ""
 	}
-	return fields[0], fields[startField]
+	return stat.State, strconv.FormatUint(stat.Starttime, 10)
 }

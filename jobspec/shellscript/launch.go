@@ -95,7 +95,7 @@ func (l *Launch) AnyShell(name string) []string {
 func (l *Launch) posixPrefix() string {
 	fail := func(reason string) string {
 		message := "the script needs bash for " + reason + ", and the image has only sh: choose an image with bash"
-		return `echo "$0: "'` + strings.ReplaceAll(message, "'", `'\''`) + `' >&2; exit 2; `
+		return `echo "$0: "` + SingleQuote(message) + ` >&2; exit 2; `
 	}
 	switch {
 	case l.bashism != "":

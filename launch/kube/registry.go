@@ -4,14 +4,18 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"strings"
+	"syscall"
 
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+
+	"github.com/sheaf-run/agent/internal/registry"
 )
 
 // loginKey returns the key of an image's registry in a docker config.
@@ -43,15 +47,17 @@ func readImageConfig(ctx context.Context, image, arch, login string) (v1.Config,
 	if err != nil {
 		return v1.Config{}, err
 	}
-	auth := remote.WithAuthFromKeychain(authn.DefaultKeychain)
-	if login != "" {
-		var file struct{ Auths map[string]authn.AuthConfig }
-		if json.Unmarshal([]byte(login), &file) != nil { // the error may quote the secret
-			return v1.Config{}, errors.New("the registry's secret is not the JSON of a docker config")
-		}
-		auth = remote.WithAuth(authn.FromConfig(file.Auths[loginKey(ref)]))
+	auth, err := findLogin(ctx, ref.Context().Name(), login)
+	if err != nil {
+		return v1.Config{}, err
 	}
-	found, err := remote.Image(ref, auth, remote.WithContext(ctx), remote.WithPlatform(v1.Platform{OS: "linux", Architecture: arch}))
+	transport := remote.DefaultTransport.(*http.Transport).Clone()
+	defer transport.CloseIdleConnections()
+	transport.DialContext = (&net.Dialer{Control: func(_, address string, _ syscall.RawConn) error {
+		return registry.CheckAddress(address)
+	}}).DialContext
+	found, err := remote.Image(ref, remote.WithAuth(auth), remote.WithTransport(transport), remote.WithContext(ctx),
+		remote.WithPlatform(v1.Platform{OS: "linux", Architecture: arch}))
 	if err != nil {
 		return v1.Config{}, err
 	}
@@ -60,4 +66,29 @@ func readImageConfig(ctx context.Context, image, arch, login string) (v1.Config,
 		return v1.Config{}, fmt.Errorf("read its config: %w", err)
 	}
 	return file.Config, nil
+}
+
+// findLogin is anonymous if a docker config lacks the repository: the image may be public.
+func findLogin(ctx context.Context, repository, dockerConfig string) (authn.Authenticator, error) {
+	var login registry.Login
+	if dockerConfig != "" {
+		config, err := registry.ParseConfig([]byte(dockerConfig))
+		if err != nil {
+			return nil, fmt.Errorf("the registry's secret %w", err)
+		}
+		login = config.Login(repository)
+	} else {
+		keys, err := registry.NewKeychain(repository, nil, registry.UserFile(repository))
+		if err != nil {
+			return nil, err
+		}
+		keys.IsUser = true
+		if login, err = keys.Lookup(ctx, registry.Host(repository)); err != nil {
+			return nil, err
+		}
+	}
+	if login.User == "" {
+		return authn.FromConfig(authn.AuthConfig{IdentityToken: login.Password}), nil
+	}
+	return &authn.Basic{Username: login.User, Password: login.Password}, nil
 }

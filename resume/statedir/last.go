@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/userfile"
@@ -61,7 +62,7 @@ func (d *Dir) KeepAgentDir(dir string) {
 	}
 	// Unlike a rename, mv works across file systems.
 	if err := exec.Command("mv", dir, d.AgentDir()).Run(); err != nil {
-		_ = RemoveAll(d.AgentDir())
+		_ = rmtree.Tree(d.AgentDir())
 	}
 }
 

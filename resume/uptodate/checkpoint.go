@@ -11,12 +11,12 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
-	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/resume/untraced"
 )
 
@@ -96,7 +96,7 @@ func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 		now.Paths = append(now.Paths, derivedPath{Stamp: set.Version()})
 		if kept && i < len(old) && c.hasUserChange(old[i], &set) {
 			c.removed.add(shellscript.Unescape(glob))
-			if err := statedir.RemoveAll(dir); err != nil {
+			if err := rmtree.Tree(dir); err != nil {
 				return false, err
 			}
 			kept = false

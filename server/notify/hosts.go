@@ -5,10 +5,10 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/network/iprange"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -115,47 +115,8 @@ func (h host) local() bool {
 	return !h.wildcard && (err == nil || h.name == "localhost")
 }
 
-// internalRanges contains the addresses of a server's own machine and of its cloud's services, and multicast. Names must not resolve to
-// them, since whoever owns a name could use it for SSRF.
-var internalRanges = prefixes("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4", "100.100.100.200/32",
-	"192.0.0.192/32",
-	"::/128", "::1/128", "fe80::/10", "fec0::/10", "ff00::/8", "fd00:ec2::/32", "fd20:ce::/32", "2001::/32")
-
-// Ranges of IPv6 addresses that contain an IPv4 address, as gateways translate them.
-var (
-	ipv4SuffixRanges = prefixes("64:ff9b::/96", "::/96")
-	sixToFourRanges  = prefixes("2002::/16")
-)
-
-func prefixes(all ...string) []netip.Prefix {
-	var p []netip.Prefix
-	for _, s := range all {
-		p = append(p, netip.MustParsePrefix(s))
-	}
-	return p
-}
-
-func inRanges(a netip.Addr, ranges []netip.Prefix) bool {
-	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a) })
-}
-
-// isInternal reports whether an address is forbidden as the result of a DNS lookup.
-func isInternal(a netip.Addr) bool {
-	a = a.Unmap().WithZone("")
-	if inRanges(a, internalRanges) {
-		return true
-	}
-	b := a.As16()
-	switch {
-	case a.Is4():
-		return false
-	case inRanges(a, ipv4SuffixRanges):
-		return inRanges(netip.AddrFrom4([4]byte(b[12:16])), internalRanges)
-	case inRanges(a, sixToFourRanges):
-		return inRanges(netip.AddrFrom4([4]byte(b[2:6])), internalRanges)
-	}
-	return false
-}
+// isInternal reports whether an address is forbidden as the result of a DNS lookup: whoever owns a name could use it for SSRF.
+func isInternal(a netip.Addr) bool { return iprange.IsForbidden(a) || iprange.IsLoopback(a) }
 
 // dialAddress returns the address to connect to.
 func dialAddress(a netip.Addr, port string) (string, error) {

@@ -9,10 +9,10 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/network/retryafter"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -50,19 +50,8 @@ func responseError(resp *http.Response, receiver *url.URL, now time.Time) error 
 	if resp.StatusCode >= 200 && resp.StatusCode < 300 {
 		return nil
 	}
-	return &StatusError{Status: resp.StatusCode, Reason: responseReason(body, receiver),
-		RetryAfter: retryAfter(resp.Header.Get("Retry-After"), now)}
-}
-
-// retryAfter reads the header Retry-After: a number of seconds, or a date.
-func retryAfter(value string, now time.Time) time.Duration {
-	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds > 0 {
-		return time.Duration(min(seconds, maxAge.Seconds()) * float64(time.Second))
-	}
-	if date, err := http.ParseTime(value); err == nil {
-		return min(max(date.Sub(now), 0), maxAge)
-	}
-	return 0
+	delay, _ := retryafter.Parse(resp.Header, now)
+	return &StatusError{Status: resp.StatusCode, Reason: responseReason(body, receiver), RetryAfter: min(delay, maxAge)}
 }
 
 // responseReason returns the explanation in the body of a response: plain text, or the message of a JSON object. Web frameworks

@@ -9,7 +9,7 @@ import (
 
 	"github.com/git-pkgs/gitignore"
 
-	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/internal/textfile"
 )
 
 // File is the content of an ignore file in a directory, which is relative to the top of the rules.
@@ -27,7 +27,7 @@ func readIgnoreFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", filepath.Base(name), errors.Unwrap(err))
 	}
-	return dialect.ToUTF8(data), nil
+	return textfile.Decode(data), nil
 }
 
 // List has the .sheafignore files of a directory, as a value that another machine can apply to its copy. Paths are slash-separated and

@@ -16,8 +16,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
@@ -67,7 +67,7 @@ func ReadSavedCluster() (*SavedCluster, error) {
 // ParseSavedCluster parses the content of such a file.
 func ParseSavedCluster(path string, content []byte) (*SavedCluster, error) {
 	const begin = "-----BEGIN"
-	settings, ca, hasCA := bytes.Cut(dialect.ToUTF8(content), []byte(begin))
+	settings, ca, hasCA := bytes.Cut(textfile.Decode(content), []byte(begin))
 	saved := &SavedCluster{CA: append([]byte(begin), ca...)}
 	for line := range strings.Lines(string(settings)) {
 		switch name, value, _ := strings.Cut(line, "="); strings.TrimSpace(name) {

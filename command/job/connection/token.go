@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -46,7 +46,7 @@ func readTokenFile() (string, error) {
 	if mode := info.Mode().Perm(); !userfile.IsPrivate(uint32(mode)) {
 		return "", exit.Usagef("others can read %s (mode %o): create another token, and run `chmod 600` on the file", path, mode)
 	}
-	return strings.TrimSpace(string(dialect.ToUTF8(token))), nil
+	return strings.TrimSpace(string(textfile.Decode(token))), nil
 }
 
 // loginDigests returns the path of the file with the digests of the last two tokens that SaveLogin has saved.

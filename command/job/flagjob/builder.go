@@ -71,8 +71,8 @@ func (b *Builder) Jobspec() string {
 	return ""
 }
 
-// Build returns the job that the arguments define: a jobspec that the flags override, or a command after "--".
-func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
+// Build returns the jobs that the arguments define: those of a jobspec, or a command after "--".
+func (b *Builder) Build(c *cobra.Command, args []string) ([]*sheaf.Job, error) {
 	if err := b.rows.check(args); err != nil {
 		return nil, err
 	}
@@ -97,9 +97,12 @@ func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
 	case dash > 0 || len(args) != 1:
 		err = exit.Usagef("`%s` takes one file, or -- and a command\nusage: %s", c.CommandPath(), c.UseLine())
 	default:
-		if job, err = b.Load(c.Context(), args[0]); err == nil {
-			err = b.flags.override(job, c.Flags())
+		var jobs []*sheaf.Job
+		if jobs, err = b.LoadAll(c.Context(), args[0], false); err != nil || len(jobs) > 1 { // flags override only a single job
+			return jobs, err
 		}
+		job = jobs[0]
+		err = b.flags.override(job, c.Flags())
 	}
 	if err != nil {
 		return nil, err
@@ -114,7 +117,7 @@ func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
 	if err := b.ApplyUpload(job); err != nil {
 		return nil, err
 	}
-	return job, b.addFiles(job)
+	return []*sheaf.Job{job}, b.addFiles(job)
 }
 
 // isJobspec reports whether the arguments after -- name a jobspec instead of a command: a single file that has the name
@@ -142,24 +145,24 @@ func (b *Builder) WarnFlags(c *cobra.Command, job *sheaf.Job) {
 	f := &b.flags
 	b.warnOverridden("env", f.envs, assignedName)
 	if b.FromFlags() {
-		ignored.NoJobspec.Warn(b.UI, c, "var", "var-file")
+		ignored.NoJobspec.Warn(b.UI, c.Flags(), "var", "var-file")
 	} else { // without a jobspec, duplicates are errors
 		b.warnOverridden("output", f.outputs, func(s string) string { return s[:max(0, strings.Index(s, ":"))] })
 		b.warnOverridden("input", f.inputs, func(s string) string { return path.Clean(s[strings.LastIndex(s, ":/")+1:]) })
 	}
 	if b.Local {
-		ignored.OnTarget.With("-local").Warn(b.UI, c, "upload")
+		ignored.OnTarget.With("-local").Warn(b.UI, c.Flags(), "upload")
 	} else if !hasLocalFiles(job) {
-		ignored.NoLocalFiles.Warn(b.UI, c)
+		ignored.NoLocalFiles.Warn(b.UI, c.Flags())
 	}
 	if f.batchSize == 0 {
-		ignored.ZeroValue.Warn(b.UI, c, "batch-size")
+		ignored.ZeroValue.Warn(b.UI, c.Flags(), "batch-size")
 	}
 	if f.records.header == 0 {
-		ignored.ZeroValue.Warn(b.UI, c, "header")
+		ignored.ZeroValue.Warn(b.UI, c.Flags(), "header")
 	}
 	if job.Split == nil || job.Split.MaxBytes == 0 {
-		ignored.ZeroValue.Warn(b.UI, c, "max-bytes")
+		ignored.ZeroValue.Warn(b.UI, c.Flags(), "max-bytes")
 	}
 }
 

@@ -3,7 +3,6 @@ package flagjob
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -13,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/ignore"
@@ -40,21 +39,14 @@ func (b *Builder) BindVariables(c *cobra.Command) {
 // maxSourceBytes bounds how much of a file is read. Package jobspec enforces the documented limit.
 const maxSourceBytes = 8 << 20
 
-// PipelineError is the cause of the error of Load and Build for a file with several jobs. Commands that can run those continue with Jobs.
-type PipelineError struct{ Jobs []*sheaf.Job }
-
-func (e *PipelineError) Error() string {
-	return fmt.Sprintf("the file has %d jobs, but this command takes one\n`agent job plan` shows what all of them would run", len(e.Jobs))
-}
-
-// Load reads the jobspec in a file, or from stdin for "-". If it has several jobs, the error wraps a [PipelineError].
+// Load reads the jobspec in a file, or from stdin for "-". It must have one job.
 func (b *Builder) Load(ctx context.Context, path string) (*sheaf.Job, error) {
 	jobs, err := b.LoadAll(ctx, path, false)
 	if err != nil {
 		return nil, err
 	}
 	if len(jobs) > 1 {
-		return nil, &exit.Error{Code: exit.Usage, Err: &PipelineError{Jobs: jobs}}
+		return nil, exit.Usagef("the file has %d jobs, but this command takes one\n`agent job plan` shows what all of them would run", len(jobs))
 	}
 	return jobs[0], nil
 }
@@ -184,7 +176,7 @@ func ReadSource(path string, stdin io.Reader) (jobspec.Source, error) {
 	if path == "-" {
 		path = "stdin"
 	}
-	return jobspec.Source{Name: path, Dir: dir, Home: userfile.HomeDir(), Data: dialect.ToUTF8(data)}, err
+	return jobspec.Source{Name: path, Dir: dir, Home: userfile.HomeDir(), Data: textfile.Decode(data)}, err
 }
 
 // SetsNamespace reports whether the job comes from a jobspec that sets its namespace.

@@ -22,6 +22,7 @@ import (
 	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/wait"
@@ -158,7 +159,7 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 		return agentErr
 	}
 	if err == nil && clientDir != "" { // it has another copy of inputs and intermediate outputs, and this state may stay for years
-		_ = statedir.RemoveAll(filepath.Join(clientDir, "cache"))
+		_ = rmtree.Tree(filepath.Join(clientDir, "cache"))
 	}
 	return err
 }

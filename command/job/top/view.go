@@ -200,7 +200,7 @@ func (m *model) nodeLines() []string {
 	for _, n := range m.data.nodes {
 		load := min(n.Load, 1)
 		filled := int(math.Ceil(load * barWidth))
-		bar := strings.Repeat("█", filled) + m.color(strings.Repeat("·", barWidth-filled), output.Dim)
+		bar := progress.Bar(m.ui, m.ui.Stdout, sheaf.PartitionCounts{Succeeded: filled, Total: barWidth}, barWidth)
 		note := cmp.Or(n.Refuses, n.Avoided)
 		if note == "" && load == 1 && n.Bottleneck != "" {
 			note = "full: " + n.Bottleneck

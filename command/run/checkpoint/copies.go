@@ -12,7 +12,7 @@ import (
 	"strconv"
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
-	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -87,7 +87,7 @@ func (s *Store) Fetch(ctx context.Context, saved iter.Seq2[int, RestoreFunc]) {
 // replace restores a checkpoint beside dir and renames it, so that an error leaves the old one.
 func replace(ctx context.Context, dir string, restore RestoreFunc) (err error) {
 	next, old := dir+".next", dir+".old"
-	removeBoth := func() error { return errors.Join(statedir.RemoveAll(next), statedir.RemoveAll(old)) }
+	removeBoth := func() error { return errors.Join(rmtree.Tree(next), rmtree.Tree(old)) }
 	defer func() { err = errors.Join(err, removeBoth()) }()
 	if err := errors.Join(removeBoth(), os.Mkdir(next, 0o700)); err != nil {
 		return err

@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/resume/uptodate"
 )
 
@@ -110,7 +110,7 @@ func (s *Store) removeStale(dir string, progress *uptodate.Progress) error {
 			s.ui.Notef("discarded the checkpoints of the earlier run: its tasks start from nothing")
 		}
 	}
-	if err := statedir.RemoveAll(stale); err != nil {
+	if err := rmtree.Tree(stale); err != nil {
 		return fmt.Errorf("remove the checkpoints of the earlier run: %w", err)
 	}
 	return nil
@@ -194,7 +194,7 @@ func (s *Store) Remove(partition int) {
 	if s.dir == "" {
 		return
 	}
-	_ = statedir.RemoveAll(filepath.Join(s.dir, s.keys[partition]))
+	_ = rmtree.Tree(filepath.Join(s.dir, s.keys[partition]))
 	_ = os.Remove(s.link(partition))
 }
 

@@ -7,21 +7,16 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"iter"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 
-	"mvdan.cc/sh/v3/expand"
-	"mvdan.cc/sh/v3/pattern"
-	"mvdan.cc/sh/v3/syntax"
-
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/glob"
 	"github.com/sheaf-run/agent/sheaf/schemes"
 )
 
@@ -33,13 +28,6 @@ const (
 )
 
 func isGlob(s string) bool { return strings.ContainsAny(s, `*?[{\`) }
-
-// segment is the part of a glob between two slashes.
-type segment struct {
-	literal string
-	match   func(name string) bool // nil for a literal and for **
-	deep    bool                   // **
-}
 
 // walker finds the matches of a glob.
 type walker struct {
@@ -58,31 +46,31 @@ type walker struct {
 var errListing = errors.New("cannot list")
 
 // expand appends the matches of a glob, in the shell's order for each alternative of its braces.
-func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
+func (l *List) expand(ctx context.Context, word string, out *outDir) error {
 	w := &walker{list: l, out: out}
 	first := len(l.values)
 	bounds := []int{first} // of the matches of each alternative
-	for alternative, err := range expandBraces(glob) {
+	for alternative, err := range glob.Alternatives(word) {
 		if err == nil {
-			err = w.expand(ctx, alternative.Lit())
+			err = w.expand(ctx, alternative)
 		}
 		_, isExplained := errors.AsType[*sheaf.Error](err)
 		if isExplained || ctx.Err() != nil {
 			return errors.Join(err, ctx.Err())
 		}
 		if err != nil {
-			return sheaf.Invalid.Errorf("invalid glob %q: %v", glob, err).WithHint(`write \[ and \{ for the characters themselves`)
+			return sheaf.Invalid.Errorf("invalid glob %q: %v", word, err).WithHint(`write \[ and \{ for the characters themselves`)
 		}
 		bounds = append(bounds, len(l.values))
 	}
 	if len(l.values) == first {
-		return sheaf.Invalid.Errorf("%q matches nothing", glob).WithHint(w.noMatchHint(glob))
+		return sheaf.Invalid.Errorf("%q matches nothing", word).WithHint(w.noMatchHint(word))
 	}
 	order := ShellOrder(ctx, l.values[first:])
 	for i, end := range bounds[1:] {
 		slices.SortFunc(l.values[bounds[i]:end], order)
 	}
-	prefix := fixedPrefix(glob)
+	prefix := fixedPrefix(word)
 	l.skips = slices.Grow(l.skips, len(l.values)-first)
 	for m := first; m < len(l.values); m++ {
 		path := GuardDash(l.values[m])
@@ -90,16 +78,9 @@ func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 		l.skips = append(l.skips, uint16(guard+len(prefix)))
 		l.values[m] = path
 	}
-	l.noteDirs(glob, w.dirs)
-	w.warnLinks(glob)
+	l.noteDirs(word, w.dirs)
+	w.warnLinks(word)
 	return nil
-}
-
-// expandBraces returns the alternatives of a word, as a shell expands {a,b} and {1..9}.
-func expandBraces(s string) iter.Seq2[*syntax.Word, error] {
-	word := &syntax.Word{Parts: []syntax.WordPart{&syntax.Lit{Value: s}}}
-	syntax.SplitBraces(word)
-	return expand.BracesSeq(nil, word)
 }
 
 // noMatchHint returns the most likely reason why the walk of a glob has found nothing.
@@ -157,78 +138,55 @@ func fixedPrefix(glob string) string {
 }
 
 // expand appends the matches of a glob without braces.
-func (w *walker) expand(ctx context.Context, glob string) error {
-	w.dirsOnly = strings.HasSuffix(glob, "/")
-	var segments []segment
-	for part := range strings.SplitSeq(strings.TrimRight(glob, "/"), "/") {
-		s, err := parseSegment(part)
+func (w *walker) expand(ctx context.Context, word string) error {
+	w.dirsOnly = strings.HasSuffix(word, "/")
+	text, err := glob.FromShell(strings.TrimRight(word, "/"))
+	if err != nil {
+		return err
+	}
+	var segments []glob.Segment
+	for part := range strings.SplitSeq(text, "/") {
+		s, err := glob.CompileSegment(part, glob.SkipDotfiles)
 		if err != nil {
 			return err
 		}
-		repeatsDeep := s.deep && len(segments) > 0 && segments[len(segments)-1].deep
+		repeatsDeep := s.IsDeep && len(segments) > 0 && segments[len(segments)-1].IsDeep
 		if !repeatsDeep {
 			segments = append(segments, s)
 		}
 	}
-	if segments[len(segments)-1].deep {
-		all, _ := parseSegment("*") // it is valid
-		segments = append(segments, all)
-	}
 	before := len(w.list.values)
-	err := w.walk(ctx, "", segments)
+	err = w.walk(ctx, "", segments)
 	slices.Sort(w.list.values[before:])
 	return err
 }
 
-var escapedCharacter = regexp.MustCompile(`(?s)\\(.)`)
-
-func parseSegment(part string) (segment, error) {
-	if part == "**" {
-		return segment{deep: true}, nil
-	}
-	if !pattern.HasMeta(part, 0) {
-		return segment{literal: escapedCharacter.ReplaceAllString(part, "$1")}, nil
-	}
-	// A pattern such as *.jpg is the usual case, and ten times faster without a regular expression.
-	suffix, ok := strings.CutPrefix(part, "*")
-	if ok && !isGlob(suffix) {
-		return segment{match: func(name string) bool { return name[0] != '.' && strings.HasSuffix(name, suffix) }}, nil
-	}
-	expr, err := pattern.Regexp(part, pattern.EntireString)
-	if err != nil {
-		return segment{}, err
-	}
-	re, err := regexp.Compile(expr)
-	matchesHidden := strings.HasPrefix(part, ".") || strings.HasPrefix(part, `\.`)
-	return segment{match: func(name string) bool { return (matchesHidden || name[0] != '.') && re.MatchString(name) }}, err
-}
-
 // walk matches segments in dir, which is empty or ends with a slash.
-func (w *walker) walk(ctx context.Context, dir string, segments []segment) error {
-	s := segments[0]
-	if s.deep {
+func (w *walker) walk(ctx context.Context, dir string, segments []glob.Segment) error {
+	if segments[0].IsDeep {
 		return w.descend(ctx, dir, segments)
 	}
-	if s.match != nil {
+	literal, isLiteral := segments[0].Name()
+	if !isLiteral {
 		return w.scan(ctx, dir, "", segments, nil)
 	}
 	if len(segments) > 1 {
-		return w.walk(ctx, dir+s.literal+"/", segments[1:])
+		return w.walk(ctx, dir+literal+"/", segments[1:])
 	}
-	info, err := netfs.Lstat(dir + s.literal)
+	info, err := netfs.Lstat(dir + literal)
 	if err != nil {
 		w.warn(dir, err)
 		return nil
 	}
-	if w.skipOut(dir + s.literal) {
+	if w.skipOut(dir + literal) {
 		return nil
 	}
-	return w.add(dir, s.literal, info.Mode())
+	return w.add(dir, literal, info.Mode())
 }
 
 // scan reads a directory once, and matches segments in it. Either the first segment has a wildcard, or it is ** and d is its walk. If
 // that walk has come through a link, resolved is the real path of dir.
-func (w *walker) scan(ctx context.Context, dir, resolved string, segments []segment, d *descent) error {
+func (w *walker) scan(ctx context.Context, dir, resolved string, segments []glob.Segment, d *descent) error {
 	if w.skipOut(dir + ".") {
 		return nil
 	}
@@ -240,6 +198,7 @@ func (w *walker) scan(ctx context.Context, dir, resolved string, segments []segm
 		}
 		rest = segments[1:]
 	}
+	_, isLiteral := rest[0].Name()
 	var subdirs, matched []string // they are entered after the directory is closed, to keep few files open
 	err := w.eachEntry(ctx, dir, func(name string, mode fs.FileMode) error {
 		switch {
@@ -250,7 +209,7 @@ func (w *walker) scan(ctx context.Context, dir, resolved string, segments []segm
 			d.links = append(d.links, dir+name+"/")
 		}
 		switch {
-		case rest[0].match == nil || !rest[0].match(name):
+		case isLiteral || !matchesAnyForm(&rest[0], name):
 		case len(rest) == 1:
 			return w.add(dir, name, mode)
 		case isDir(dir, name, mode):
@@ -258,7 +217,7 @@ func (w *walker) scan(ctx context.Context, dir, resolved string, segments []segm
 		}
 		return nil
 	})
-	if err == nil && rest[0].match == nil {
+	if err == nil && isLiteral {
 		err = w.walk(ctx, dir, rest)
 	}
 	for i := 0; err == nil && i < len(matched); i++ {
@@ -272,6 +231,11 @@ func (w *walker) scan(ctx context.Context, dir, resolved string, segments []segm
 		err = w.scan(ctx, dir+subdirs[i]+"/", sub, segments, d)
 	}
 	return err
+}
+
+func matchesAnyForm(s *glob.Segment, name string) bool {
+	composed, differs := glob.Composed(name)
+	return s.Match(name) || differs && s.Match(composed)
 }
 
 func (w *walker) eachEntry(ctx context.Context, dir string, yield func(name string, mode fs.FileMode) error) error {

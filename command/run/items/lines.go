@@ -26,7 +26,6 @@ func (l *List) readLines(ctx context.Context) error {
 	end := byte(0)
 	if !l.options.Null {
 		end = text.LineEnd
-		text.SkipByteOrderMark()
 	}
 	in := bufio.NewScanner(text)
 	in.Buffer(make([]byte, 2*sheaf.MaxRowKey), 0)
@@ -67,7 +66,7 @@ func (l *List) addLine(value string, line int) error {
 	switch {
 	case strings.IndexByte(value, 0) >= 0:
 		return sheaf.Invalid.Errorf("line %d of stdin has a NUL byte", line).
-			WithHint("add -0 if NUL bytes end the items, as with find -print0")
+			WithHint("add -0 if NUL bytes end the items, as with find -print0; otherwise save the list as UTF-8")
 	case len(value) > sheaf.MaxRowKey:
 		return l.longLineError(line)
 	case isSetAside(value), l.isDoneFile(value):

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf/glob"
 	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
@@ -24,7 +25,7 @@ type descent struct {
 type alias struct{ name, entered string }
 
 // descend matches segments, which begin with **, in dir.
-func (w *walker) descend(ctx context.Context, dir string, segments []segment) error {
+func (w *walker) descend(ctx context.Context, dir string, segments []glob.Segment) error {
 	d, before := &descent{}, len(w.list.values)
 	if err := w.scan(ctx, dir, "", segments, d); err != nil || len(d.links) == 0 {
 		return err

@@ -89,8 +89,11 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 	root, isObject := s3.Root(src)
 	in := l.addInput(root)
 	in.Source, in.Mount = url, urlMount
-	rule, err := shard.Compile(&sheaf.Job{Inputs: []sheaf.Input{in}, Split: &sheaf.Split{BasePath: urlMount, Glob: splitGlob(glob),
-		Match: sheaf.MatchFiles, Each: true, AllowEmpty: true, SkipHidden: glob != ""}})
+	split := &sheaf.Split{BasePath: urlMount, Match: sheaf.MatchFiles, Each: true, AllowEmpty: true}
+	if err := setGlob(split, glob); err != nil {
+		return err
+	}
+	rule, err := shard.Compile(&sheaf.Job{Inputs: []sheaf.Input{in}, Split: split})
 	if err != nil {
 		return sheaf.Invalid.Errorf("invalid glob %q", arg).WithCause(err)
 	}

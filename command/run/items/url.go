@@ -1,6 +1,7 @@
 package items
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/glob"
 )
 
 // urlMount is the directory in which tasks find the files of URLs.
@@ -32,70 +34,15 @@ func cutGlob(url string) (source, glob string) {
 	return url[:i], url[i:]
 }
 
-// skipDotfiles rewrites a glob for a split so that, as in a shell, a wildcard does not match the leading dot of a name. For **, the
-// split needs SkipHidden.
-func skipDotfiles(glob string) string {
-	if path.Base(glob) == "**" && !strings.HasSuffix(glob, "/") {
-		glob += "/*"
+// setGlob lets a split select what the glob of a URL does. Without a glob, that is every file.
+func setGlob(s *sheaf.Split, word string) error {
+	if word == "" {
+		s.Glob = "/**"
+		return nil
 	}
-	names := strings.Split(glob, "/")
-	for i, name := range names {
-		for name != "**" && strings.Contains(name, "**") && !strings.Contains(name, `\*`) { // within a name, it is *
-			name = strings.Replace(name, "**", "*", 1)
-		}
-		names[i] = name
-		rest, star := strings.CutPrefix(name, "*")
-		switch {
-		case strings.HasPrefix(name, "?"):
-			names[i] = "[!.]" + name[1:]
-		case !star, strings.HasPrefix(rest, "*"): // no leading wildcard, or **
-		case rest == "" || rest[0] == '.':
-			names[i] = "[!.]" + name
-		default:
-			names[i] = "{[!.]*,}" + rest
-		}
-	}
-	return strings.Join(names, "/")
-}
-
-// splitGlob returns the glob of a split for that of a URL, which may be "".
-func splitGlob(glob string) string {
-	if glob == "" {
-		return "/**"
-	}
-	return "/" + skipDotfiles(shellOnly.ReplaceAllStringFunc(glob, translate))
-}
-
-// shellOnly matches an escaped character, or what a split would not read as a shell does: a class or a range.
-var shellOnly = regexp.MustCompile(`\\.|\[[!^]?\]?(\[:\w+:\]|\\.|[^\]])*\]|\{(-?\d+\.\.-?\d+|[a-zA-Z]\.\.[a-zA-Z])(\.\.-?\d+)?\}`)
-
-// namedClasses spells out the classes of POSIX, for ASCII.
-var namedClasses = strings.NewReplacer("[:digit:]", "0-9", "[:upper:]", "A-Z", "[:lower:]", "a-z", "[:alpha:]", "A-Za-z",
-	"[:alnum:]", "0-9A-Za-z", "[:xdigit:]", "0-9A-Fa-f", "[:blank:]", " \t", "[:space:]", " \t-\r", "[:punct:]", "\\!-.:-@\\[-`{-~",
-	"[]", `[\]`, "[!]", `[!\]`, "[^]", `[^\]`)
-
-// translate rewrites a match of shellOnly.
-func translate(text string) string {
-	switch text[0] {
-	case '[':
-		return namedClasses.Replace(text)
-	case '{':
-		return expandSequence(text)
-	}
-	return text
-}
-
-// expandSequence rewrites {1..3} as {1,2,3}. It stops where the split rejects the result anyway.
-func expandSequence(text string) string {
-	const maxValues = 4096
-	var values []string
-	for word, err := range expandBraces(text) {
-		if err != nil || len(values) == maxValues {
-			break
-		}
-		values = append(values, word.Lit())
-	}
-	return "{" + strings.Join(values, ",") + "}"
+	text, err := glob.FromShell(word)
+	s.Glob, s.SkipDotfiles = "/"+text, true
+	return err
 }
 
 // checkOutside returns an error if -o and the source of a Staged list contain one another: its split would take outputs for items.
@@ -126,11 +73,11 @@ func expandURLs(args []string) (urls []string, err error) {
 			return nil, sheaf.Invalid.Errorf("cannot expand %q: a web server does not list its files", arg).
 				WithHint("name them, as in 'https://host/part{1..9}.csv', or append #list to the URL of a list")
 		}
-		for url, err := range expandBraces(arg) {
+		for url, err := range glob.Alternatives(arg) {
 			if err != nil {
 				return nil, sheaf.Invalid.Errorf("cannot expand %q: %v", arg, err)
 			}
-			urls = append(urls, url.Lit())
+			urls = append(urls, url)
 		}
 	}
 	return urls, nil
@@ -144,28 +91,26 @@ func (l *List) setURLs() error {
 		return err
 	}
 	l.Kind = Staged
-	l.Split = &sheaf.Split{BasePath: urlMount, Glob: splitGlob(""), Match: sheaf.MatchFiles, Each: o.GroupBy == "", GroupBy: o.GroupBy,
+	l.Split = &sheaf.Split{BasePath: urlMount, Match: sheaf.MatchFiles, Each: o.GroupBy == "", GroupBy: o.GroupBy,
 		BatchSize: o.BatchSize, MaxBytes: sheaf.Size(o.MaxBytes)}
 	for i, url := range urls {
-		source, glob := cutGlob(url)
-		if err := l.checkOutside(source); err != nil {
+		source, word := cutGlob(url)
+		if err := cmp.Or(l.checkOutside(source), setGlob(l.Split, word)); err != nil {
 			return err
 		}
 		in := sheaf.Input{Name: "input", Source: source, Mount: urlMount}
 		switch {
-		case glob != "" && len(urls) > 1:
+		case word != "" && len(urls) > 1:
 			return sheaf.Invalid.Errorf("the glob %q cannot be combined with other URLs", url).
 				WithHint("write one glob, as in 's3://bucket/{a,b}/*.jpg'")
-		case strings.HasSuffix(glob, "/"):
-			l.Split.Glob, l.Split.Match = splitGlob(glob), sheaf.MatchDirs
-		case glob != "":
-			l.Split.Glob = splitGlob(glob)
+		case strings.HasSuffix(word, "/"):
+			l.Split.Match = sheaf.MatchDirs
 		case len(urls) > 1:
 			// Each URL gets a numbered directory. Zeros keep the numbers in order when the split sorts the paths.
 			number := fmt.Sprintf("%0*d", len(strconv.Itoa(len(urls))), i+1)
 			in.Name, in.Mount = in.Name+number, urlMount+"/"+number
 		}
-		l.Inputs, l.Split.SkipHidden = append(l.Inputs, in), strings.Contains(glob, "**")
+		l.Inputs = append(l.Inputs, in)
 	}
 	if o.GroupBy != "" && !o.Uneven {
 		l.Warnings = append(l.Warnings, "with URLs, groups of unusual size are not rejected\nadd -uneven if that is acceptable")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -43,12 +44,9 @@ type file struct {
 
 // createTemp returns a file without a name, so that nothing is left of it after a kill.
 func createTemp() (*os.File, error) {
-	f, err := os.CreateTemp("", "sheaf-spool-")
+	f, err := tempfile.Create("")
 	if err != nil {
 		return nil, tempError(err)
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		return nil, errors.Join(tempError(err), f.Close())
 	}
 	return f, nil
 }

@@ -3,7 +3,7 @@ package request
 import (
 	"slices"
 
-	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -11,32 +11,32 @@ import (
 )
 
 // WarnIgnoredOnTarget warns about the flags that have no effect on the target.
-func (r *Request) WarnIgnoredOnTarget(ui *output.UI, c *cobra.Command) {
+func (r *Request) WarnIgnoredOnTarget(ui *output.UI, set *pflag.FlagSet) {
 	switch {
 	case r.On.Local:
-		ignored.Here.Warn(ui, c)
+		ignored.Here.Warn(ui, set)
 	case r.Remote.Detach:
-		ignored.DetachedRun.Warn(ui, c)
+		ignored.DetachedRun.Warn(ui, set)
 	case r.On.SharedFS:
-		ignored.InPlace.With(r.On.Name).Warn(ui, c)
+		ignored.InPlace.With(r.On.Name).Warn(ui, set)
 	case r.Remote.SharedFS:
-		ignored.SharedFS.Warn(ui, c)
+		ignored.SharedFS.Warn(ui, set)
 	}
 }
 
 // WarnIgnoredForItems warns about the flags that have no effect on the items of a command. once means that there are none.
-func (r *Request) WarnIgnoredForItems(ui *output.UI, c *cobra.Command, once, fromStdin bool) {
+func (r *Request) WarnIgnoredForItems(ui *output.UI, set *pflag.FlagSet, once, fromStdin bool) {
 	if !r.Remote.Detach && !r.Background {
-		ignored.TaskOutput.Warn(ui, c)
+		ignored.TaskOutput.Warn(ui, set)
 	}
 	if once {
-		ignored.NoItems.Warn(ui, c)
+		ignored.NoItems.Warn(ui, set)
 		if !r.Software.IsSet() && !r.OnCopies() && !r.Resume.SkipsItems() { // -with may name the installer, or a file to send
-			ignored.NoItems.Warn(ui, c, "with", "ignore")
+			ignored.NoItems.Warn(ui, set, "with", "ignore")
 		}
 	}
 	if !fromStdin && r.Items.Rows == "" {
-		ignored.NoLines.Warn(ui, c)
+		ignored.NoLines.Warn(ui, set)
 	}
 	r.warnFilesTakenAsFlags(ui)
 }

@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/userfile"
@@ -187,7 +187,7 @@ func (p *Preset) read(name string) (string, error) {
 var reference = regexp.MustCompile(`\$\{([A-Z_][A-Z0-9_]*)\}`)
 
 func toText(data []byte) string {
-	return strings.ReplaceAll(string(dialect.ToUTF8(data)), "\r\n", "\n")
+	return strings.ReplaceAll(string(textfile.Decode(data)), "\r\n", "\n")
 }
 
 var (

@@ -17,8 +17,8 @@ import (
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/launch"
 	"github.com/sheaf-run/agent/launch/kube"
 	"github.com/sheaf-run/agent/sheaf"
@@ -126,7 +126,7 @@ func readPatch(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text := string(dialect.ToUTF8(content))
+	text := string(textfile.Decode(content))
 	_, err = launch.ParsePodPatch(text)
 	return text, err
 }

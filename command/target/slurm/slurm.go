@@ -23,7 +23,7 @@ func Kind(set *pflag.FlagSet) target.Kind {
 				return nil, err
 			}
 			if f.allocation != nil {
-				ignored.InSlurmJob.Warn(env.UI, env.Command)
+				ignored.InSlurmJob.Warn(env.UI, env.Flags)
 			}
 			s := &supplier{ui: env.UI, status: env.Status, settings: settings, flags: f, hiddenDir: env.HiddenDir}
 			return &target.Temporary{Env: env, Supply: s.supply, ReportsWaiting: true, Size: s.size,

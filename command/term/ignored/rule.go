@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/term/output"
 )
@@ -22,9 +22,9 @@ func rule(condition string, flags ...string) Rule { return Rule{condition, flags
 func (r Rule) With(args ...any) Rule { return Rule{fmt.Sprintf(r.condition, args...), r.flags} }
 
 // Warn warns about each flag of the rule, and each of more, that is set and has had no such warning.
-func (r Rule) Warn(ui *output.UI, c *cobra.Command, more ...string) {
+func (r Rule) Warn(ui *output.UI, set *pflag.FlagSet, more ...string) {
 	for _, name := range slices.Concat(r.flags, more) {
-		if c.Flags().Changed(name) && ui.MarkIgnored(name) {
+		if set.Changed(name) && ui.MarkIgnored(name) {
 			r.WarnOf(ui, "-"+name)
 		}
 	}

@@ -19,7 +19,11 @@ import (
 // checkHeader compares an item's header with that of its group, which is the header of the first non-empty file.
 func (r rule) checkHeader(g *group, it *item) error {
 	current, want := it.file.Header, &g.item.file.Header
-	if format := cmp.Or(dialect.BinaryFormat([]byte(current)), dialect.BinaryFormat([]byte(*want))); format != "" {
+	format := cmp.Or(dialect.BinaryFormat([]byte(current)), dialect.BinaryFormat([]byte(*want)))
+	if format == "" && (dialect.BeginsWithNUL([]byte(current)) || dialect.BeginsWithNUL([]byte(*want))) {
+		format = dialect.WideText
+	}
+	if format != "" {
 		return sheaf.Conflict.Errorf("merge output %q: %q is %s, so its header cannot be removed",
 			r.name, output.Clip(it.file.Path), format).
 			WithField("output." + r.name).

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -201,11 +202,10 @@ type sortedRun struct {
 }
 
 func (s *sorter) spill(all func(put func(*item) error) error) (*sortedRun, error) {
-	f, err := os.CreateTemp(s.dir, "merge-")
+	f, err := tempfile.Create(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("spill merge: %w", err)
 	}
-	_ = os.Remove(f.Name())
 	w := bufio.NewWriterSize(f, runBuffer)
 	var line []byte
 	err = all(func(it *item) error {

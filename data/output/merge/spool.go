@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -31,14 +32,11 @@ func (s *spool) add(p sheaf.Part) error {
 		return nil
 	}
 	if s.f == nil {
-		f, err := os.CreateTemp(s.dir, "merge-")
+		f, err := tempfile.Create(s.dir)
 		if err != nil {
 			return err
 		}
 		s.f = f
-		if err := os.Remove(f.Name()); err != nil {
-			return err
-		}
 	}
 	if _, err := s.f.WriteAt(s.buf, s.fileSize); err != nil {
 		return err

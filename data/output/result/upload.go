@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"sync"
 
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -21,11 +21,11 @@ import (
 // last. Before that it records what it is about to upload. So after an interruption the next call finds what is left to do.
 func Upload(ctx context.Context, dest *bucket.Prefix, src Source) (Summary, error) {
 	u := &uploader{dest: dest, w: &writer{src: src, prefetchSlots: make(chan struct{}, maxPrefetches)}, previous: map[string]*object{}}
-	spool, remove, err := createTemp()
+	spool, err := tempfile.Create("")
 	if err != nil {
 		return Summary{}, err
 	}
-	defer remove()
+	defer spool.Close()
 	if _, err := u.w.fillSpool(spool); err != nil {
 		return Summary{}, err
 	}
@@ -38,20 +38,6 @@ func Upload(ctx context.Context, dest *bucket.Prefix, src Source) (Summary, erro
 		}
 	}
 	return u.w.sum, nil
-}
-
-// createTemp creates a file that vanishes with the process, on the systems that allow it.
-func createTemp() (f *os.File, remove func(), err error) {
-	if f, err = os.CreateTemp("", "sheaf-result-"); err != nil {
-		return nil, nil, err
-	}
-	isUnlinked := os.Remove(f.Name()) == nil
-	return f, func() {
-		_ = f.Close() // its content no longer matters
-		if !isUnlinked {
-			_ = os.Remove(f.Name()) // likewise
-		}
-	}, nil
 }
 
 // uploader writes one prefix.
@@ -221,11 +207,11 @@ func (u *uploader) deleteOthers(ctx context.Context) error {
 }
 
 func (u *uploader) writeList(ctx context.Context) error {
-	f, remove, err := createTemp()
+	f, err := tempfile.Create("")
 	if err != nil {
 		return err
 	}
-	defer remove()
+	defer f.Close()
 	list, err := beginList(f, header{Run: u.w.src.Run, BareOutputs: u.w.src.BareOutputs})
 	if err != nil {
 		return err

@@ -1,12 +1,15 @@
 package store
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
 	"math"
 	"os"
 	"path/filepath"
+
+	"github.com/sheaf-run/agent/internal/durable"
 )
 
 // The watermark is the position up to which the segments were valid and indexed when the index was last synced. Opening a run
@@ -57,22 +60,6 @@ func (m watermark) write(s *Store, dir string) error {
 	return s.replaceFile(filepath.Join(dir, "mark"), b[:])
 }
 
-// replaceFile writes a temporary file, syncs it and renames it to name.
 func (s *Store) replaceFile(name string, data []byte) error {
-	f, err := os.OpenFile(name+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = s.disk.Do(f.Sync)
-	}
-	if err2 := f.Close(); err == nil {
-		err = err2
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-		return err
-	}
-	return s.disk.Rename(f.Name(), name)
+	return s.disk.Replace(name, bytes.NewReader(data), durable.Options{Temp: name + ".new"})
 }

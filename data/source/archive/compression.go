@@ -2,8 +2,6 @@ package archive
 
 import (
 	"bufio"
-	"bytes"
-	"compress/bzip2"
 	"compress/flate"
 	"compress/zlib"
 	"context"
@@ -13,46 +11,27 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
-	"github.com/ulikunitz/xz"
 	"github.com/ulikunitz/xz/lzma"
 
 	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxWindow limits the memory that a stream may request. The windows of zstd --ultra -22 and xz -9 are smaller.
-const maxWindow = 128 << 20
-
 // compression is a format that compresses a whole file.
 type compression struct {
+	format    string
 	suffix    string // file name suffix
 	tarSuffix string // suffix of a compressed tar
-	open      func(context.Context, io.Reader) (io.ReadCloser, error)
 }
 
-var (
-	formatGzip    = &compression{".gz", ".tgz", openGzip}
-	formatZstd    = &compression{".zst", ".tzst", openZstdFrames}
-	formatBzip2   = &compression{".bz2", ".tbz2", openBzip2}
-	formatXZ      = &compression{".xz", ".txz", func(_ context.Context, r io.Reader) (io.ReadCloser, error) { return openXZ(r) }}
-	suffixAliases = map[string]string{".tbz": ".tbz2", ".tb2": ".tbz2", ".taz": ".tgz", ".gzip": ".gz", ".zstd": ".zst"}
-)
-
-// detectCompression detects the compression of a file by its first bytes. It returns nil for an uncompressed file.
-func detectCompression(head []byte) *compression {
-	switch {
-	case bytes.HasPrefix(head, []byte{0x1f, 0x8b}):
-		return formatGzip
-	case bytes.HasPrefix(head, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(head) > 4 && head[0]&0xf0 == 0x50 &&
-		bytes.Equal(head[1:4], []byte{0x2a, 0x4d, 0x18}):
-		return formatZstd // a skippable frame, with which the output of pzstd begins
-	case len(head) > 4 && bytes.HasPrefix(head, []byte("BZh")) && head[3] >= '1' && head[3] <= '9':
-		return formatBzip2
-	case bytes.HasPrefix(head, []byte("\xfd7zXZ\x00")):
-		return formatXZ
-	}
-	return nil
+var compressions = map[string]*compression{
+	sheaf.Gzip:       {sheaf.Gzip, ".gz", ".tgz"},
+	sheaf.Zstd:       {sheaf.Zstd, ".zst", ".tzst"},
+	decompress.Bzip2: {decompress.Bzip2, ".bz2", ".tbz2"},
+	decompress.XZ:    {decompress.XZ, ".xz", ".txz"},
 }
+
+var suffixAliases = map[string]string{".tbz": ".tbz2", ".tb2": ".tbz2", ".taz": ".tgz", ".gzip": ".gz", ".zstd": ".zst"}
 
 // trimSuffix returns the name of the unpacked file, and whether it is the name of a tar.
 func (c *compression) trimSuffix(name string) (rest string, isTarName bool) {
@@ -72,43 +51,21 @@ func (c *compression) trimSuffix(name string) (rest string, isTarName bool) {
 	return name, false
 }
 
-func openGzip(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
-	z, err := decompress.NewReader(ctx, r, sheaf.Gzip, 0)
-	return memberReader{z}, err
-}
-
-func openZstdFrames(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
-	z, err := decompress.NewReader(ctx, r, sheaf.Zstd, 0)
-	return memberReader{z}, err
-}
-
-// memberReader reads a file of gzip members or zstd frames.
-type memberReader struct{ *decompress.Reader }
-
-func (m memberReader) Close() error {
-	m.Reader.Close()
-	return nil
-}
-
-func openBzip2(_ context.Context, r io.Reader) (io.ReadCloser, error) {
-	return io.NopCloser(bzip2.NewReader(r)), nil
-}
-
 // openZstd reads a member of a zip or an HTTP content coding. Many are open at once, so their windows are small.
 func openZstd(r io.Reader) (io.ReadCloser, error) {
-	z, err := zstd.NewReader(r, zstd.WithDecoderMaxWindow(maxWindow), zstd.WithDecoderConcurrency(1))
+	z, err := zstd.NewReader(r, zstd.WithDecoderMaxWindow(decompress.MaxStreamWindow), zstd.WithDecoderConcurrency(1))
 	if err != nil {
 		return nil, err
 	}
 	return errorClassifier{z.IOReadCloser()}, nil
 }
 
-func openXZ(r io.Reader) (io.ReadCloser, error) {
-	z, err := xz.ReaderConfig{DictCap: maxWindow}.NewReader(bufio.NewReader(r))
+func openCompressed(ctx context.Context, r io.Reader, format string) (io.ReadCloser, error) {
+	z, err := decompress.Open(ctx, r, format)
 	if err != nil {
 		return nil, err
 	}
-	return errorClassifier{io.NopCloser(z)}, nil
+	return errorClassifier{z}, nil
 }
 
 // errorClassifier distinguishes unsupported features of a format from corrupt data.
@@ -121,7 +78,7 @@ func (s errorClassifier) Read(b []byte) (int, error) {
 	case err == nil || errors.Is(err, io.EOF):
 	case errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.As(err, &window):
 		err = sheaf.TooLarge.New("unpacking it takes too large a window").WithCause(err).WithField("source").
-			WithLimitf("%d MiB", maxWindow>>20).WithHint("compress it again without --long, or with a smaller dictionary")
+			WithLimitf("%d MiB", decompress.MaxStreamWindow>>20).WithHint("compress it again without --long, or with a smaller dictionary")
 	case isUnsupportedXZFilter(err):
 		err = invalid("compress it again without --x86, --delta and the like", "its xz filters are not supported")
 	}
@@ -142,7 +99,7 @@ func Decompress(ctx context.Context, coding string, r io.Reader, limits Limits) 
 	var err error
 	switch coding {
 	case "gzip":
-		out, err = openGzip(ctx, head)
+		out, err = decompress.Open(ctx, head, sheaf.Gzip)
 	case "zstd":
 		out, err = openZstd(head)
 	case "deflate":

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -38,7 +39,7 @@ func (p *packer) read() error {
 	if isZip(prefix) {
 		return p.readZip(head)
 	}
-	if c := detectCompression(prefix); c != nil {
+	if c := compressions[decompress.Format(prefix)]; c != nil {
 		return p.readCompressed(c, head)
 	}
 	switch {
@@ -57,7 +58,7 @@ func (p *packer) read() error {
 
 // readCompressed unpacks a compressed tar, or a single compressed file.
 func (p *packer) readCompressed(c *compression, head io.Reader) error {
-	r, err := c.open(p.in.ctx, head)
+	r, err := openCompressed(p.in.ctx, head, c.format)
 	if err != nil {
 		return corruptError(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"bytes"
 	"compress/bzip2"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,8 +15,9 @@ import (
 
 	"github.com/ulikunitz/xz/lzma"
 
-	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/data/source/archive/deflate64"
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -39,7 +41,10 @@ var (
 )
 
 func unzstd(r io.Reader) io.ReadCloser { return readerOrError(openZstd(r)) }
-func unxz(r io.Reader) io.ReadCloser   { return readerOrError(openXZ(r)) }
+
+func unxz(r io.Reader) io.ReadCloser {
+	return readerOrError(openCompressed(context.Background(), r, decompress.XZ)) // only zstd waits for memory
+}
 
 // unlzma reads an LZMA stream that unpacks to size bytes. In a zip the stream begins with the format's version and
 // the size of its properties. It lacks the length that LZMA readers expect after the properties.
@@ -51,7 +56,7 @@ func unlzma(size uint64) zip.Decompressor {
 			return readerOrError(nil, io.ErrUnexpectedEOF)
 		}
 		header := binary.LittleEndian.AppendUint64(head[4:], size)
-		z, err := lzma.ReaderConfig{DictCap: maxWindow}.NewReader(io.MultiReader(bytes.NewReader(header), in))
+		z, err := lzma.ReaderConfig{DictCap: decompress.MaxStreamWindow}.NewReader(io.MultiReader(bytes.NewReader(header), in))
 		return readerOrError(errorClassifier{io.NopCloser(z)}, err)
 	}
 }
@@ -71,7 +76,7 @@ func (f errReader) Read([]byte) (int, error) { return 0, f.err }
 
 // readZip copies the archive to a temporary file first, since its directory is at the end.
 func (p *packer) readZip(r io.Reader) error {
-	f, err := source.CreateUnlinked(p.limits.Dir)
+	f, err := tempfile.Create(p.limits.Dir)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/multiformats/go-multihash"
 	"github.com/spaolacci/murmur3"
 
-	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -47,7 +47,7 @@ func (p hashedEntry) slot(level int) int { return int(byte(p.hash >> (56 - 8*lev
 
 // writeSharded writes a directory in shards. It holds the names of one slot of the root shard in memory at a time.
 func (w *Writer) writeSharded(dir dirFrame) (ipld.Link, uint64, error) {
-	f, err := source.CreateUnlinked(w.names.dir)
+	f, err := tempfile.Create(w.names.dir)
 	if err != nil {
 		return nil, 0, err
 	}

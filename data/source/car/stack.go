@@ -11,7 +11,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/tempfile"
 )
 
 const (
@@ -79,7 +79,7 @@ type stack struct {
 
 // newStack returns a stack that spills to an unlinked file in dir.
 func newStack(dir string) (*stack, error) {
-	f, err := source.CreateUnlinked(dir)
+	f, err := tempfile.Create(dir)
 	return &stack{dir: dir, file: f}, err
 }
 

@@ -6,10 +6,10 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/network/retryafter"
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
@@ -180,15 +180,6 @@ func retryAfter(resp *http.Response, now time.Time) (pause time.Duration, reject
 	if resp == nil || !slices.Contains(pausingStatuses, resp.StatusCode) {
 		return 0, false
 	}
-	value := resp.Header.Get("Retry-After")
-	if n, err := strconv.ParseUint(value, 10, 32); err == nil {
-		return time.Duration(n) * time.Second, true
-	}
-	if deadline, err := http.ParseTime(value); err == nil {
-		if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil {
-			now = date // by the host's clock, which may be wrong
-		}
-		return max(deadline.Sub(now), 0), true
-	}
-	return 0, resp.StatusCode == http.StatusTooManyRequests
+	pause, rejected = retryafter.Parse(resp.Header, now)
+	return pause, rejected || resp.StatusCode == http.StatusTooManyRequests
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/data/source/archive"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -18,18 +19,18 @@ import (
 // coding is an HTTP content coding. The client requests files without one, but object stores still send files with
 // the coding they were uploaded with.
 type coding struct {
-	suffixes []string // of files that have this compression themselves
-	magic    string   // the first bytes; "" if the coding cannot be decoded
+	suffixes  []string // of files that have this compression themselves
+	isDecoded bool
 }
 
 var codings = map[string]coding{
-	"gzip":     {[]string{".gz", ".tgz", ".taz"}, "\x1f\x8b"},
-	"zstd":     {[]string{".zst", ".tzst"}, "\x28\xb5\x2f\xfd"},
-	"deflate":  {nil, "x"},
-	"br":       {[]string{".br"}, ""},
-	"compress": {[]string{".z"}, ""},
-	"bzip2":    {[]string{".bz2", ".tbz2", ".tbz"}, ""},
-	"xz":       {[]string{".xz", ".txz"}, ""},
+	"gzip":     {[]string{".gz", ".tgz", ".taz"}, true},
+	"zstd":     {[]string{".zst", ".tzst"}, true},
+	"deflate":  {nil, true},
+	"br":       {[]string{".br"}, false},
+	"compress": {[]string{".z"}, false},
+	"bzip2":    {[]string{".bz2", ".tbz2", ".tbz"}, false},
+	"xz":       {[]string{".xz", ".txz"}, false},
 }
 
 // sniffBytes is how many bytes are read to detect double compression.
@@ -56,14 +57,14 @@ func (c *client) codingToDecode(ctx context.Context, u *url.URL, encoding string
 	spec := codings[encoding]
 	hasSuffix := slices.Contains(spec.suffixes, strings.ToLower(path.Ext(u.Path)))
 	switch {
-	case hasSuffix && spec.magic == "":
+	case hasSuffix && !spec.isDecoded:
 		return "", nil
 	case hasSuffix:
-		twice, err := c.isDoubleCompressed(ctx, u, encoding, spec.magic)
+		twice, err := c.isDoubleCompressed(ctx, u, encoding)
 		if err != nil || !twice {
 			return "", err
 		}
-	case spec.magic == "":
+	case !spec.isDecoded:
 		return "", sheaf.Invalid.Errorf("%s is sent with Content-Encoding %q, which is not supported", redact(u), encoding).
 			WithField("source").WithHint("store the file without it, or with gzip")
 	}
@@ -71,7 +72,7 @@ func (c *client) codingToDecode(ctx context.Context, u *url.URL, encoding string
 }
 
 // isDoubleCompressed reports whether the server compressed an already compressed file once more.
-func (c *client) isDoubleCompressed(ctx context.Context, u *url.URL, encoding, magic string) (bool, error) {
+func (c *client) isDoubleCompressed(ctx context.Context, u *url.URL, encoding string) (bool, error) {
 	resp, err := c.get(ctx, u, http.Header{"Range": {fmt.Sprintf("bytes=0-%d", sniffBytes-1)}})
 	if err != nil {
 		return false, err
@@ -86,7 +87,6 @@ func (c *client) isDoubleCompressed(ctx context.Context, u *url.URL, encoding, m
 		return false, nil // then there is nothing to decode
 	}
 	defer func() { _ = r.Close() }()
-	got := make([]byte, len(magic))
-	_, err = io.ReadFull(r, got)
-	return err == nil && string(got) == magic, nil
+	prefix, _ := io.ReadAll(io.LimitReader(r, decompress.PrefixSize)) // the range ends within the data
+	return decompress.Format(prefix) == encoding, nil
 }

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/network/iprange"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -19,64 +19,13 @@ const (
 	keepAlive   = 15 * time.Second
 )
 
-// blockedRanges are address ranges that no configuration allows: link-local ranges, which contain the metadata services of
-// clouds, and ranges that do not identify a single machine.
-var blockedRanges = prefixes("0.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4", "::/128", "fe80::/10", "fec0::/10", "ff00::/8",
-	"100.100.100.200/32", "192.0.0.192/32", "fd00:ec2::/32", "fd20:ce::/32")
-
-// privateRanges are address ranges that are not reachable from the internet.
-var privateRanges = prefixes("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "172.16.0.0/12", "192.0.0.0/24", "192.0.2.0/24",
-	"192.88.99.0/24",
-	"192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "::1/128", "64:ff9b:1::/48", "100::/64", "2001:db8::/32",
-	"fc00::/7")
-
-func prefixes(all ...string) []netip.Prefix {
-	var p []netip.Prefix
-	for _, s := range all {
-		p = append(p, netip.MustParsePrefix(s))
-	}
-	return p
-}
-
-func inRanges(ranges []netip.Prefix, a netip.Addr) bool {
-	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a) })
-}
-
-// embeddedIPv4 returns the IPv4 address embedded in an IPv6 address, as gateways translate it.
-func embeddedIPv4(a netip.Addr) netip.Addr {
-	a = a.Unmap().WithZone("")
-	if a.Is4() {
-		return a
-	}
-	b := a.As16()
-	offset := -1
-	switch {
-	case inRanges(nat64, a), inRanges(v4Compatible, a) && !a.IsLoopback() && !a.IsUnspecified():
-		offset = 12
-	case inRanges(sixToFour, a):
-		offset = 2
-	}
-	if offset < 0 {
-		return a
-	}
-	return netip.AddrFrom4([4]byte(b[offset : offset+4]))
-}
-
-var (
-	nat64        = prefixes("64:ff9b::/96")
-	v4Compatible = prefixes("::/96")
-	sixToFour    = prefixes("2002::/16")
-	teredo       = prefixes("2001::/32") // stores the IPv4 address inverted
-)
-
 // CheckAddress rejects addresses that jobs must not reach through this node.
 func CheckAddress(a netip.Addr, allowPrivate bool) error {
-	v4 := embeddedIPv4(a)
 	switch {
-	case inRanges(blockedRanges, v4) || inRanges(blockedRanges, a) || inRanges(teredo, a):
+	case iprange.IsForbidden(a):
 		return sheaf.Denied.Errorf("address %s is never allowed", a).WithField("source").
 			WithHint("link-local addresses, which metadata services use, and addresses of more than one machine are blocked")
-	case !allowPrivate && (inRanges(privateRanges, v4) || inRanges(privateRanges, a)):
+	case !allowPrivate && iprange.IsPrivate(a):
 		return sheaf.Denied.Errorf("address %s is private", a).WithField("source").
 			WithHint("if that is intended, set private = true in the host's https block of the client's configuration")
 	}

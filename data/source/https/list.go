@@ -12,10 +12,9 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -84,10 +83,8 @@ func (s *listSource) fetchList(ctx context.Context) (string, error) {
 	if len(data) > maxListBytes {
 		return "", s.tooLongError(fmt.Sprintf("%d bytes", maxListBytes))
 	}
-	// Windows editors write UTF-16, or UTF-8 with a byte order mark.
-	data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil || bytes.IndexByte(data, 0) >= 0 {
-		return "", sheaf.Invalid.New("the list at " + redact(s.resource.url) + " is not text").WithCause(err).WithField("source").
+	if data = textfile.Decode(data); bytes.IndexByte(data, 0) >= 0 {
+		return "", sheaf.Invalid.New("the list at " + redact(s.resource.url) + " is not text").WithField("source").
 			WithHint("save it as UTF-8")
 	}
 	return string(data), nil

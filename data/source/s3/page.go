@@ -41,7 +41,7 @@ type page struct {
 }
 
 // pages requests a listing page by page, until the caller has enough. Its options are those of the library, which
-// signs and repeats the requests. The library's own decoder needs ten times as long as [page.decode], so the transport
+// signs and repeats the requests. The library hides where a page ends and whether another follows, so the transport
 // decodes pages and leaves only the position of the next one for the library.
 func (s *bucketSource) pages(ctx context.Context, o minio.ListObjectsOptions) iter.Seq2[page, error] {
 	o.MaxKeys = pageKeys

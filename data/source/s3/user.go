@@ -16,8 +16,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
 
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/source/httpio"
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -76,7 +76,7 @@ func readUserFile() (file userFile, name string, err error) {
 	}
 	data, err := os.ReadFile(name)
 	if err == nil {
-		err = hclsimple.Decode(name, dialect.ToUTF8(data), nil, &file)
+		err = hclsimple.Decode(name, textfile.Decode(data), nil, &file)
 	}
 	if err != nil {
 		return file, name, sheaf.Invalid.New("read the settings of buckets").WithCause(err).WithHint("correct the file, or remove it")

@@ -19,6 +19,8 @@ import (
 
 	client "github.com/containerd/containerd/v2/client"
 
+	"github.com/moby/sys/mountinfo"
+
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
@@ -132,16 +134,12 @@ func (d *Daemon) Stop() error {
 // Killed processes may need a moment to end.
 func (d *Daemon) removeDir() error {
 	for deadline := time.Now().Add(startTimeout); ; time.Sleep(pollInterval) {
-		mounts, err := os.ReadFile("/proc/self/mountinfo")
+		mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(d.dir))
 		if err != nil {
 			return err
 		}
-		lines := strings.Split(string(mounts), "\n")
-		for _, line := range slices.Backward(lines) {
-			// The mount point is the fifth field, see proc_pid_mountinfo(5).
-			if f := strings.Fields(line); len(f) > 4 && strings.HasPrefix(f[4], d.dir+"/") {
-				_ = syscall.Unmount(f[4], syscall.MNT_DETACH)
-			}
+		for _, m := range slices.Backward(mounts) {
+			_ = syscall.Unmount(m.Mountpoint, syscall.MNT_DETACH)
 		}
 		err = os.RemoveAll(d.dir)
 		if err == nil || time.Now().After(deadline) {

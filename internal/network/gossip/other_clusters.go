@@ -123,7 +123,8 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	return errOtherCluster
 }
 
-// isOtherCluster reports whether joining failed because the agents there belong to another cluster.
+// isOtherCluster reports whether joining failed because the agents there belong to another cluster. memberlist passes on only
+// the text of an error.
 func isOtherCluster(err error) bool {
 	return err != nil && strings.Contains(err.Error(), errOtherCluster.Error())
 }

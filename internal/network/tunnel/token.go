@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -42,7 +43,7 @@ func ParseToken(s string) (Token, error) {
 		return Token{}, sheaf.Invalid.New("invalid join token: " + reason).WithField("token").
 			WithHint("create one with `agent pool token POOL > FILE`")
 	}
-	s = strings.Join(strings.Fields(strings.TrimPrefix(s, "\ufeff")), "")
+	s = strings.Join(strings.Fields(string(textfile.Decode([]byte(s)))), "")
 	encoded, ok := strings.CutPrefix(s, tokenPrefix)
 	switch {
 	case s == "":

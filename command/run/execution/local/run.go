@@ -16,11 +16,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/internal/localexec"
-	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deps"
-	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // run is one job on this machine.
@@ -30,8 +27,9 @@ type run struct {
 	work        *workload.Work
 	out         *place.Out
 	checkpoints *checkpoint.Store
-	done        *donefile.File // nil without -done
-	shared      *sharedAgent   // nil if the run has its own agent
+	done        *donefile.File    // nil without -done
+	conn        target.Connection // once the run has started its agent
+	shared      *sharedAgent      // nil if the run has its own agent
 }
 
 func (r *run) Describe(_ context.Context, spec *flagjob.InPlace) (execution.Settings, error) {
@@ -60,41 +58,18 @@ func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow execution.Foll
 
 func (r *run) Close() {}
 
-// minScratchBytes holds the logs of most runs.
-const minScratchBytes = 2 << 30
-
 func (r *run) executeOnNewAgent(ctx context.Context, job *sheaf.Job, follow execution.FollowFunc) error {
-	state, err := statedir.OpenTemporary()
-	execute := func(dataDir string) error { return r.executeIn(ctx, job, follow, state, dataDir) }
-	if err != nil { // then only `last` does not work
-		return execute("")
-	}
-	defer state.Close()
-	if netfs.Has(state.Path) { // a full quota would stop the agent, and each task would cost round trips
-		isUsable := false
-		err := localagent.WithScratchDir(state, func() bool { return isUsable }, func(dir string) error {
-			if free, _ := userfile.FreeSpace(dir); free < minScratchBytes {
-				return nil
-			}
-			isUsable = true
-			return execute(dir)
-		})
-		if isUsable {
-			return err
-		}
-	}
-	return execute(state.AgentDir())
-}
-
-func (r *run) executeIn(ctx context.Context, job *sheaf.Job, follow execution.FollowFunc, state *statedir.Dir, dataDir string) error {
 	var late lateOutput
 	defer late.print(r.env.UI, r.req.Feed)
-	opts := localagent.Options{DataDir: dataDir, Shell: r.newShell(ctx), Engine: r.req.Image.Engine, HasChosenEngine: true}
-	opts.Shell.OnLateOutput = late.add
+	shell := r.newShell(ctx)
+	shell.OnLateOutput = late.add
 	r.checkpoints.UseInPlace(job)
 	sizing := *job
 	sizing.Parallelism = nil // it would limit the agent, which the later runs of a feed share
-	return r.env.WithAgent(ctx, &sizing, opts, func(a *localagent.Agent) error {
+	work := target.Work{Jobs: []*sheaf.Job{&sizing}, Shell: shell, IsLocalCommand: true, Engine: r.req.Image.Engine}
+	return target.Local{Env: r.env}.Connect(ctx, work, func(conn target.Connection) error {
+		a := conn.Agent()
+		r.conn = conn
 		if err := upload.Resolve(ctx, a.Client, job, nil); err != nil { // a large lock file
 			return err
 		}
@@ -103,23 +78,21 @@ func (r *run) executeIn(ctx context.Context, job *sheaf.Job, follow execution.Fo
 		}
 		untune := localexec.Tune() // before any task starts
 		defer untune()
-		reply, err := r.submit(ctx, a.Client, job)
+		reply, err := r.submit(ctx, conn, job)
 		if err != nil {
 			return err
 		}
-		if state != nil {
-			state.SaveLast(reply.Run, a.Address)
-		}
+		conn.SetLast(reply.Run)
 		defer a.AwaitTasks(ctx)
 		return follow(ctx, execution.Submission{Client: a.Client, ID: string(reply.Run.ID), Files: receiver{r.out},
 			BeforeLongLog: untune, BeforeStop: a.Flush, Written: func(e api.Ended) string { return r.out.Dir.AbsStaging(e.Partition) }})
 	})
 }
 
-func (r *run) submit(ctx context.Context, client *api.Client, job *sheaf.Job) (api.SubmitReply, error) {
+func (r *run) submit(ctx context.Context, conn target.Connection, job *sheaf.Job) (api.SubmitReply, error) {
 	id := sheaf.NewRunID(job.Name)
-	r.work.URLs.Connect(ctx, client, id)
-	reply, err := client.Submit(ctx, api.SubmitRequest{ID: id, Job: *job})
+	r.work.URLs.Connect(ctx, conn.Client(), id)
+	reply, err := conn.Submit(ctx, api.SubmitRequest{ID: id, Job: *job})
 	if job.Split.Rows != nil {
 		job.Split.Rows.Packed = nil // the agent has its own copy, which is compressed
 	}

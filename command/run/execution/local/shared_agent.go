@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/run/execution"
+	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -13,6 +14,7 @@ import (
 type sharedAgent struct {
 	once    sync.Once
 	first   execution.Submission
+	conn    target.Connection
 	err     error  // why it did not start
 	release func() // nil unless it was started
 }
@@ -33,7 +35,7 @@ func (a *sharedAgent) execute(ctx context.Context, r *run, job *sheaf.Job, follo
 	if err := upload.Resolve(ctx, client, job, nil); err != nil {
 		return err
 	}
-	reply, err := r.submit(ctx, client, job)
+	reply, err := r.submit(ctx, a.conn, job)
 	if err != nil {
 		return err
 	}
@@ -60,6 +62,7 @@ func (a *sharedAgent) start(ctx context.Context, r *run, job *sheaf.Job) {
 	}()
 	select {
 	case a.first = <-submitted:
+		a.conn = r.conn
 	case <-stopped:
 		a.err = err
 	}

@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -75,7 +75,7 @@ func (c *commit) clear() {
 	d := c.dir
 	work := func() error {
 		if c.leavesDirs || c.absRoot() != d.AbsStaging(c.partition) || !d.recycle(c.partition) {
-			_ = statedir.RemoveAll(c.root) // Close reports what stays
+			_ = rmtree.Tree(c.root) // Close reports what stays
 		}
 		return nil
 	}

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/inode"
-	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 	"github.com/sheaf-run/agent/userfiles/move"
 	"github.com/sheaf-run/agent/userfiles/userfile"
@@ -138,7 +138,7 @@ func (r *rescuer) discardAttempt(root string, partition int) error {
 	if err := r.rescue(root, partition); err != nil {
 		return err
 	}
-	return statedir.RemoveAll(root)
+	return rmtree.Tree(root)
 }
 
 // checkRetry returns an error if an earlier attempt at a partition has taken files that are not back.
@@ -186,12 +186,12 @@ func removeStaging(staging string, lock *os.File) error {
 		if e.Name() == lockName {
 			continue
 		}
-		if err := statedir.RemoveAll(join(staging, e.Name())); err != nil {
+		if err := rmtree.Tree(join(staging, e.Name())); err != nil {
 			return err
 		}
 	}
 	_ = lock.Close() // only its lock matters
-	return statedir.RemoveAll(staging)
+	return rmtree.Tree(staging)
 }
 
 // Restored returns the items that were moved back from the outputs of unfinished tasks.

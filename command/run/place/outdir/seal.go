@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/userfiles/move"
 )
 
@@ -106,7 +106,7 @@ func (s Sealed) Names() []string {
 // Remove removes the files once they are uploaded. It may be called concurrently with any method of Dir.
 func (s Sealed) Remove() {
 	if s.Root != "" {
-		_ = statedir.RemoveAll(s.Root) // Close reports what stays
+		_ = rmtree.Tree(s.Root) // Close reports what stays
 	}
 }
 

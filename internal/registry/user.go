@@ -1,8 +1,7 @@
-package containerd
+package registry
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -22,15 +21,13 @@ func loginFiles() []string {
 	}
 }
 
-// findLogin returns the first of the user's files that has credentials or a helper for a registry, or "". It skips files that it cannot
-// read, such as one that `sudo docker login` has left: a public image needs none.
-func findLogin(domain string) string {
+// UserFile returns the first of the user's files that has credentials or a helper for a repository, or "". It skips files that it
+// cannot read, such as one that `sudo docker login` has left: a public image needs none.
+func UserFile(repository string) string {
 	for _, file := range loginFiles() {
-		var conf dockerConfig
-		if data, err := os.ReadFile(file); err != nil || json.Unmarshal(data, &conf) != nil {
-			continue
-		}
-		if found, _ := conf.inlineCredentials(domain); found != (credentials{}) || cmp.Or(conf.helper(domain), conf.CredsStore) != "" {
+		data, _ := os.ReadFile(file)
+		c, err := ParseConfig(data)
+		if err == nil && (c.Login(repository) != Login{} || cmp.Or(c.helper(repository), c.file.CredentialsStore) != "") {
 			return file
 		}
 	}
