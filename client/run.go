@@ -156,6 +156,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		EnforceDefaults: c.cfg.EnforceDefaults,
 		HasShell:        c.cfg.Shell != nil,
 		IsTemporary:     c.isTemporary(),
+		IsLocal:         c.cfg.KeepDrivers,
 		Devices:         inventory,
 		Drivers:         c.driverPoolConfig(),
 		Link: uplink.Config{

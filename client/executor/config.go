@@ -32,6 +32,8 @@ type Config struct {
 	EnforceDefaults bool
 	// IsTemporary means that no execution has to outlive this process.
 	IsTemporary bool
+	// IsLocal means that the client is that of a local command.
+	IsLocal bool
 	// HasShell means that the exec driver has a localexec.Shell, and so enforces memory without cgroups too.
 	HasShell     bool
 	Devices      *devices.Inventory // until SetDevices

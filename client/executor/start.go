@@ -93,7 +93,7 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 	limits := d.limits
 	start.CpuMhz, start.MemoryBytes, start.Pids = int64(limits.CPU), int64(limits.Memory), int64(limits.Pids)
 	start.DiskBytes, start.Network, start.OomOffset = int64(limits.Disk), t.Network, limits.oomOffset
-	start.SampleMemory = limits.Memory > 0 && (samplesMemory(t) || s.cfg.IsTemporary && !t.Resources.IsUnstated("memory"))
+	start.SampleMemory = limits.Memory > 0 && (samplesMemory(t) || s.cfg.IsLocal && !t.Resources.IsUnstated("memory"))
 	start.AwaitBackground = t.AwaitBackground || isShellCommand(t)
 	start.Tracing = d.tracing.request(x, s.cfg.Dir)
 	if len(x.Devices) > 0 {

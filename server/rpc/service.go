@@ -82,11 +82,11 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 	if n.Region != s.region {
 		return nil, sheaf.Denied.Errorf("the node is in region %q, but this server is in region %q", n.Region, s.region).WithField("region")
 	}
-	if err := level.CheckFloor("client "+n.Name, level.ForNode(n.Attributes)); err != nil {
-		return nil, err
-	}
 	defer s.registrationLocks.lock(n.ID)()
 	if err := authorizeRegistration(ctx, h.Snapshot(), &n); err != nil {
+		return nil, err
+	}
+	if err := level.CheckFloor("client "+n.Name, level.ForNode(n.Attributes)); err != nil {
 		return nil, err
 	}
 	if h.Federation != "" {
