@@ -146,6 +146,9 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 	if !objects {
 		return r.readList(text.LineEnd)
 	}
+	if dialect.BeginsWithNUL(prefix) {
+		return r.invalid(0, "is "+dialect.WideText, "save it as UTF-8")
+	}
 	if o.NoHeader {
 		r.warn("-no-header has no effect on JSON Lines")
 	}
