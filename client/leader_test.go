@@ -17,6 +17,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/mock"
 	"github.com/sheaf-run/agent/drivers/plugin"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 	"github.com/sheaf-run/agent/internal/testkit/leaktest"
@@ -282,7 +283,7 @@ func (l *fakeLeader) run(id string, job *sheaf.Job, partitions int) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	spec := &wire.RunSpec{Run: id, Generation: 1, JobJson: b, Partitions: uint32(partitions)}
+	spec := &wire.RunSpec{Run: id, Generation: 1, JobJson: b, Partitions: uint32(partitions), Level: level.Newest}
 	if job.Split != nil {
 		spec.SplitAttempt = 1
 	}

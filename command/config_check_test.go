@@ -1,10 +1,13 @@
 package command
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/level"
 )
 
 func TestConfigCheck(t *testing.T) {
@@ -19,6 +22,8 @@ func TestConfigCheck(t *testing.T) {
 		"no role":     {want: "no role", code: 2},
 		"log level":   {first: server + `log_level = "loud"`, want: "log level", code: 2},
 		"level":       {first: "server {\nenabled = true\nmax_level = 99\n}", want: "max_level", code: 2},
+		"floor":       {first: fmt.Sprintf("server {\nenabled = true\nmax_level = %d\n}", level.Floor-1), want: "max_level", code: 2},
+		"held":        {first: fmt.Sprintf("server {\nenabled = true\nmax_level = %d\n}", level.Floor)},
 		"secrets key": {first: "server {\nenabled = true\nsecrets_key_file = \"/missing\"\n}", want: "/missing", code: 2},
 		"TLS keys":    {first: server + "tls {\nca = \"/a\"\ncert = \"/b\"\nkey = \"/c\"\n}", want: "TLS keys", code: 2},
 		"cache":       {first: client + "cache = \"much\"\n}", want: "cache size", code: 2},

@@ -67,13 +67,8 @@ func TestClosedOutput(t *testing.T) {
 
 // TestLongOutputResumes: after a broken stream, no byte of a long log is missing or repeated.
 func TestLongOutputResumes(t *testing.T) {
-	t.Run("stream of ended partitions", func(t *testing.T) { checkLongOutputResumes(t, true) })
-	t.Run("agent of 0.2.0", func(t *testing.T) { checkLongOutputResumes(t, false) })
-}
-
-func checkLongOutputResumes(t *testing.T, hasEnded bool) {
 	const log = "two\nthree\nfour\n"
-	var logs, records, streams atomic.Int32
+	var logs, streams atomic.Int32
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Sheaf-Index", "7")
 		q := r.URL.Query()
@@ -82,10 +77,6 @@ func checkLongOutputResumes(t *testing.T, hasEnded bool) {
 			_, _ = io.WriteString(w, `{"run":{"id":"r","status":"running"}}`)
 		case strings.HasSuffix(r.URL.Path, "/summary"):
 			_, _ = io.WriteString(w, `{"id":"r","status":"succeeded","partitions":{"total":2,"succeeded":2}}`)
-		case strings.HasSuffix(r.URL.Path, "/ended") && !hasEnded:
-			w.Header().Set("Content-Type", "application/problem+json")
-			w.WriteHeader(http.StatusNotFound)
-			_, _ = io.WriteString(w, `{"title":"Not Found","status":404,"code":"not_found","detail":"no such endpoint"}`)
 		case strings.HasSuffix(r.URL.Path, "/ended") && streams.Add(1) == 1: // "one\n", and dies in the middle of the next line
 			_, _ = io.WriteString(w, `{"partitions":[{"partition":0,"state":"succeeded","attempt":1,"stdout":"b25lCg=="}]}`+"\n"+`{"parti`)
 			_ = http.NewResponseController(w).Flush()
@@ -96,15 +87,6 @@ func checkLongOutputResumes(t *testing.T, hasEnded bool) {
 			}
 			_, _ = io.WriteString(w,
 				`{"partitions":[{"partition":1,"state":"succeeded","attempt":2,"stdout":"dHdvCg==","more":true}],"done":true}`+"\n")
-		case strings.HasSuffix(r.URL.Path, "/grid"):
-			_, _ = io.WriteString(w, "33")
-		case strings.HasSuffix(r.URL.Path, "/records"): // "one\n", and the first piece "two\n"
-			if records.Add(1) == 1 {
-				_, _ = io.WriteString(w, `{"partition":0,"attempt":1,"stdout":"b25lCg=="}`+"\n")
-			} else if got := q.Get("partitions"); got != "1" {
-				t.Errorf("got a second request for partitions %s, want 1", got)
-			}
-			_, _ = io.WriteString(w, `{"partition":1,"attempt":2,"stdout":"dHdvCg==","more":true}`+"\n")
 		case q.Get("stderr") != "":
 		case logs.Add(1) == 1: // dies in the middle of the next line
 			if q.Get("offset") != "4" || q.Get("attempt") != "2" {
@@ -126,8 +108,5 @@ func checkLongOutputResumes(t *testing.T, hasEnded bool) {
 	if code := runCLIWithStdout(&out, "job", "run", "-unordered", "-address", agent.URL, "--", "true"); code != exit.OK ||
 		out.String() != "one\n"+log {
 		t.Errorf("got exit code %d and %q, want each byte once", code, out.String())
-	}
-	if polled := records.Load() > 0; polled == hasEnded {
-		t.Errorf("got requests for records %t, want %t", polled, !hasEnded)
 	}
 }

@@ -139,14 +139,12 @@ type fakeClient struct {
 	boot    string
 	address string
 	region  string    // of its cluster; default "test"
-	legacy  bool      // of 0.1.0, which does not report its level
+	level   int       // the highest that it supports; the newest if 0
 	keys    *pki.Keys // nil without TLS
 	// rejects, if set, gives it the driver wasm, and reports whether it rejects the module of an assignment.
 	rejects func(wire.Kind) bool
 	// isPulling makes it never answer for a module.
 	isPulling bool
-	// namespaces may use its file root.
-	namespaces string
 	// decide returns the outcome; 0 means that the execution never ends.
 	decide      func(execution) sheaf.Outcome
 	durationMs  uint32 // duration in ms that it reports for each execution; 0 means 1
@@ -275,13 +273,15 @@ func (f *fakeClient) connect(hello *wire.Hello) *fakeClient {
 	return f
 }
 
+// bareNode returns the JSON of a node that has nothing to offer.
+func bareNode(id, name string) []byte {
+	return fmt.Appendf(nil, `{"id":%q,"name":%q,"region":"test","attributes":{%q:"%d"}}`, id, name, level.Attribute, level.Newest)
+}
+
 // describe returns the JSON of its node with the given name and address.
 func (f *fakeClient) describe(name, address string) []byte {
 	f.t.Helper()
-	attributes := map[string]string{level.Attribute: strconv.Itoa(level.Newest)}
-	if f.legacy {
-		attributes = nil
-	}
+	attributes := map[string]string{level.Attribute: strconv.Itoa(cmp.Or(f.level, level.Newest))}
 	driver := "mock"
 	if f.rejects != nil {
 		driver = "wasm"
@@ -290,7 +290,7 @@ func (f *fakeClient) describe(name, address string) []byte {
 		ID: sheaf.NodeID(f.id), Name: name, Region: cmp.Or(f.region, "test"), Datacenter: "dc1", Address: address, Attributes: attributes,
 		Resources: sheaf.Resources{CPU: 1000, Memory: 1 << 30, Disk: 1 << 30, Pids: 1000},
 		Drivers:   []sheaf.NodeDriver{{Name: driver, Healthy: true}},
-		Sources: []sheaf.NodeSource{{Scheme: "file", Root: "/", Shared: true, Namespaces: f.namespaces},
+		Sources: []sheaf.NodeSource{{Scheme: "file", Root: "/", Shared: true},
 			{Scheme: "job", Shared: true}, {Scheme: "https", Root: "*", Shared: true}},
 	})
 	if err != nil {

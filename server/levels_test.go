@@ -23,7 +23,7 @@ func TestLevelIsRaised(t *testing.T) {
 	if l := first.Levels(); l.Level != level.Newest || len(l.Blockers) != 0 {
 		t.Errorf("got %+v, want the newest level and no blockers", l)
 	}
-	old, _ := startMember(t, serverSpec{name: "old", id: "old", join: []string{pool.Address()}, limit: new(int)})
+	old, _ := startMember(t, serverSpec{name: "old", id: "old", join: []string{pool.Address()}, limit: new(level.Floor)})
 	skipStabilization(t, first)
 	fresh, _ := startMember(t, serverSpec{name: "fresh", id: "fresh", join: []string{pool.Address()}})
 	await(t, "the fresh server voting", func() bool { return voters(first)["fresh"] })
@@ -36,10 +36,10 @@ func TestLevelIsRaised(t *testing.T) {
 func TestLevelWaitsForAllServers(t *testing.T) {
 	t.Parallel()
 	dir, limitedDir := tempDir(t), tempDir(t)
-	first, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1, dir: dir, limit: new(int)})
+	first, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1, dir: dir, limit: new(level.Floor)})
 	<-first.Ready()
 	skipStabilization(t, first)
-	limited, _ := startMember(t, serverSpec{name: "b", id: "b", join: []string{pool.Address()}, dir: limitedDir, limit: new(int)})
+	limited, _ := startMember(t, serverSpec{name: "b", id: "b", join: []string{pool.Address()}, dir: limitedDir, limit: new(level.Floor)})
 	third, thirdPool := startMember(t, serverSpec{name: "c", id: "c", join: []string{pool.Address()}})
 	await(t, "three voters", func() bool { return len(voters(first)) == 3 })
 	await(t, "the reports of all", func() bool {
@@ -47,10 +47,11 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 		for _, w := range first.Levels().Blockers {
 			waits[w.ID] = w
 		}
-		return len(waits) == 2 && waits["a"].Limited && waits["b"].Reported && waits["b"].Supports == 0
+		return len(waits) == 2 && waits["a"].Limited && waits["b"].Reported && waits["b"].Supports == level.Floor
 	})
-	if format := dataDirFormat(t, dir); format != `"format":1` || first.Snapshot().Level() != 0 {
-		t.Errorf("got %s at level %d, want format 1 at level 0", format, first.Snapshot().Level())
+	held := fmt.Sprintf(`"format":%d`, 1+level.Floor)
+	if format := dataDirFormat(t, dir); format != held || first.Snapshot().Level() != level.Floor {
+		t.Errorf("got %s at level %d, want %s at level %d", format, first.Snapshot().Level(), held, level.Floor)
 	}
 
 	// One is upgraded while the other is down: the level waits for it.
@@ -66,8 +67,8 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 		w := leader.Levels().Blockers
 		return len(w) == 1 && w[0].ID == "b"
 	})
-	if l := leader.Snapshot().Level(); l != 0 {
-		t.Fatalf("while a server is down: got level %d, want 0", l)
+	if l := leader.Snapshot().Level(); l != level.Floor {
+		t.Fatalf("while a server is down: got level %d, want %d", l, level.Floor)
 	}
 	upgraded, _ := startMember(t,
 		serverSpec{name: "b", id: "b", dir: limitedDir, address: limited.address, join: []string{thirdPool.Address()}})
@@ -105,10 +106,16 @@ func TestDirectoryOfANewerLevel(t *testing.T) {
 	}
 }
 
+// TestLevelLimit: a max_level outside the supported levels is rejected before any file changes.
 func TestLevelLimit(t *testing.T) {
-	beyond := level.Newest + 1
-	_, err := server.New(server.Config{ID: "a", Region: "test", MaxLevel: &beyond})
-	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), fmt.Sprint("max_level is ", beyond)) {
-		t.Errorf("max_level beyond the newest: got %v, want Invalid", err)
+	for _, limit := range []int{level.First, level.Floor - 1, level.Newest + 1} {
+		dir := t.TempDir()
+		_, err := server.New(server.Config{ID: "a", Region: "test", DataDir: dir, MaxLevel: &limit})
+		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), fmt.Sprint("max_level is ", limit)) {
+			t.Errorf("max_level %d: got %v, want Invalid", limit, err)
+		}
+		if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
+			t.Errorf("max_level %d: got the files %v, %v, want none", limit, files, err)
+		}
 	}
 }

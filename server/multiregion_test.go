@@ -1,8 +1,6 @@
 package server_test
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -46,38 +44,6 @@ func assignedCount(f *fakeClient, run sheaf.RunID) int {
 	return n
 }
 
-// TestLegacyClientsGetNoMultiregionWork: clients of 0.1.0 get no work of runs over several regions, neither at home nor elsewhere, and
-// continue with all other runs.
-func TestLegacyClientsGetNoMultiregionWork(t *testing.T) {
-	t.Parallel()
-	eu := startRegion(t, "eu")
-	us := startRegion(t, "us", eu)
-	var legacy []*fakeClient
-	for _, r := range []*region{eu, us} {
-		f := newFakeClient(t, r.host, "legacy", succeed)
-		f.region, f.legacy = "global", true
-		legacy = append(legacy, f.connect(nil))
-		r.submit(t, "alone", job(count(10)))
-		r.awaitStatus(t, "alone", sheaf.RunSucceeded)
-		if n := assignedCount(f, "alone"); n < 10 {
-			t.Errorf("run in one region: got %d assigned partitions, want 10", n)
-		}
-	}
-	us.submit(t, "both", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 100, "us": 100})))
-	await(t, "the run waits for newer clients in both regions", func() bool {
-		e, err := us.Explain("both", -1)
-		return err == nil && strings.Count(fmt.Sprint(e.Summary), "does not support this job: upgrade it") == 2
-	})
-	eu.client("newer")
-	us.client("newer")
-	us.awaitStatus(t, "both", sheaf.RunSucceeded)
-	for _, f := range legacy {
-		if n := assignedCount(f, "both"); n > 0 {
-			t.Errorf("run over regions: got %d assigned executions, want 0", n)
-		}
-	}
-}
-
 func TestRunOverRegions(t *testing.T) {
 	t.Parallel()
 	eu := startRegion(t, "eu")
@@ -98,28 +64,6 @@ func TestRunOverRegions(t *testing.T) {
 	us.awaitStatus(t, "free", sheaf.RunSucceeded)
 	if a, b := assignedCount(inEU, "free"), assignedCount(inUS, "free"); a+b != 2000 || a == 0 || b == 0 {
 		t.Errorf("got %d partitions in eu and %d in us, want 2000 over both", a, b)
-	}
-}
-
-// TestRegionsNeedTheLevel: what older versions cannot read is rejected before it is logged, with the servers that hold the
-// level back.
-func TestRegionsNeedTheLevel(t *testing.T) {
-	t.Parallel()
-	first := 0
-	eu := &region{t: t, name: "eu", dir: tempDir(t), authority: "eu", limit: &first}
-	eu.start()
-	const want = "need level 1 of the log, and it is at level 0, held back by "
-	before := eu.Snapshot().Index()
-	_, err := eu.Submit(t.Context(), "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 1, "us": 1})))
-	if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "runs over several regions "+want) {
-		t.Errorf("a run: got %v, want Conflict", err)
-	}
-	_, _, _, err = eu.CreateToken(t.Context(), sheaf.Token{Name: "x", Type: sheaf.TokenManagement, Global: true}, 0)
-	if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "global tokens "+want) {
-		t.Errorf("a global token: got %v, want Conflict", err)
-	}
-	if now := eu.Snapshot().Index(); now != before {
-		t.Errorf("got %d new entries, want 0", now-before)
 	}
 }
 

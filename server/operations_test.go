@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"reflect"
 	"strings"
 	"sync"
@@ -305,9 +306,7 @@ func TestOperationsInEveryRegion(t *testing.T) {
 func TestRunsEndWithoutTheirRegion(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, true)
-	first := level.First
-	ap := &region{t: t, name: "ap", dir: tempDir(t), authority: "eu", limit: &first}
-	ap.start(s.home)
+	startIdleRegion(t, "ap", s.home)
 	await(t, "eu knows ap", func() bool { return len(s.home.federation.List()) == 3 })
 	s.worker.shutdown()
 	for _, region := range []string{"us", "ap"} {
@@ -380,15 +379,19 @@ func TestPartitionsLeaveRegionWithoutUsableClients(t *testing.T) {
 func TestShareNeedsAHigherLevel(t *testing.T) {
 	t.Parallel()
 	eu := startRegion(t, "eu")
-	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: ptr(level.Regions)}
+	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: new(level.Floor)}
 	us.start(eu)
 	await(t, "us takes part", func() bool { return eu.Snapshot().Node(sheaf.RegionNode("us")) != nil })
 	us.client("a")
-	keepOutput := func(j *sheaf.Job) { j.Failure.KeepOutput = true }
-	eu.submit(t, "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 2}), keepOutput))
-	if r := eu.awaitStatus(t, "r", sheaf.RunFailed); !strings.Contains(r.Error, "jobs with keep_output need level 2") {
-		t.Errorf("got error %q, want one about the level", r.Error)
-	}
+	eu.submit(t, "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 0}), aboveFloor, func(j *sheaf.Job) {
+		j.Inputs[0].Region = "us"
+	}))
+	await(t, "the run says which level it waits for", func() bool {
+		e, err := eu.Explain("r", -1)
+		return err == nil && strings.Contains(fmt.Sprint(e.Summary), fmt.Sprint("globs that skip hidden files need level ", level.Defaults))
+	})
+	eu.submit(t, "other", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 2})))
+	eu.awaitStatus(t, "other", sheaf.RunSucceeded)
 }
 
 // A job that read a result without its tolerated failed partitions got no warning.

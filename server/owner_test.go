@@ -40,8 +40,7 @@ func TestCertificateIsBoundToItsNode(t *testing.T) {
 		}
 	}
 	register := func(id, name string) (*wire.RegisterResponse, error) {
-		return c.Register(t.Context(),
-			&wire.RegisterRequest{NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q,"region":"test"}`, id, name), BootId: "b"})
+		return c.Register(t.Context(), &wire.RegisterRequest{NodeJson: bareNode(id, name), BootId: "b"})
 	}
 	// hello opens a session and returns the first response. With a result, it returns the error that ends the stream.
 	hello := func(node string, session uint64, result *wire.Results) error {
@@ -146,8 +145,7 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 		}
 	}
 	outputs("outputs, before it is registered", "thief", 1)
-	if _, err := thief.Register(t.Context(),
-		&wire.RegisterRequest{NodeJson: []byte(`{"id":"thief","name":"thief","region":"test"}`), BootId: "b"}); err != nil {
+	if _, err := thief.Register(t.Context(), &wire.RegisterRequest{NodeJson: bareNode("thief", "thief"), BootId: "b"}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -238,8 +236,7 @@ func TestOneIDHasOneName(t *testing.T) {
 		}
 		defer conn.Close()
 		all.Go(func() {
-			_, err := wire.NewServersClient(conn).Register(t.Context(),
-				&wire.RegisterRequest{NodeJson: fmt.Appendf(nil, `{"id":"same","name":%q,"region":"test"}`, name), BootId: "b"})
+			_, err := wire.NewServersClient(conn).Register(t.Context(), &wire.RegisterRequest{NodeJson: bareNode("same", name), BootId: "b"})
 			won[i] = err == nil
 			if err != nil && status.Code(err) != codes.PermissionDenied {
 				t.Errorf("%s: got %v, want PermissionDenied", name, err)

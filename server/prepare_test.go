@@ -8,7 +8,6 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
-	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -17,27 +16,22 @@ func (f *fakeClient) reportPrepared(p *wire.PrepareResult) {
 	f.out <- &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: p}}
 }
 
-// TestPrepareWarningAndDelay: a driver's warning stays with the run, and the next attempt waits as long as the driver requests. Neither
-// gets into a log that earlier servers read.
+// TestPrepareWarningAndDelay: a driver's warning stays with the run, and the next attempt waits as long as the driver requests.
 func TestPrepareWarningAndDelay(t *testing.T) {
-	for _, limit := range []int{level.Starts, level.Recovery} {
-		h := startHost(t, "", "", func(c *server.Config) { c.MaxLevel = &limit })
-		f := newFakeClient(t, h, "a", never).connect(nil)
-		h.submit(t, "first", job(count(1)))
-		h.awaitRun(t, "first", "the level is raised", func(*state.Run) bool { return int(h.Snapshot().Level()) == limit })
-		h.submit(t, "r", job(count(1)))
-		f.await("the run with the level", func() bool { return int(f.specs["r"].GetLevel()) == limit })
-		f.reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:1"})
-		f.reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:1", Warning: "it may be out of date"})
-		f.reportPrepared(&wire.PrepareResult{Run: "r", Error: "it limits requests", RetryAfterMs: uint32(time.Hour.Milliseconds())})
-		r := h.awaitRun(t, "r", "the failure is recorded", func(r *state.Run) bool { return len(r.Prepare) > 0 })
-		want := limit == level.Recovery
-		if got := slices.Contains(r.Warnings(), "it may be out of date"); got != want {
-			t.Errorf("level %d: got a warning = %v, want %v", limit, got, want)
-		}
-		if got := r.Prepare[0].NotBeforeMs-r.SubmittedMs >= time.Hour.Milliseconds(); got != want {
-			t.Errorf("level %d: got a delay of an hour = %v, want %v", limit, got, want)
-		}
+	const warning = "it may be out of date"
+	h := startHost(t, "", "")
+	f := newFakeClient(t, h, "a", never).connect(nil)
+	h.submit(t, "r", job(count(1)))
+	f.await("the run with the level", func() bool { return f.specs["r"].GetLevel() == level.Newest })
+	f.reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:1"})
+	f.reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:1", Warning: warning})
+	f.reportPrepared(&wire.PrepareResult{Run: "r", Error: "it limits requests", RetryAfterMs: uint32(time.Hour.Milliseconds())})
+	r := h.awaitRun(t, "r", "the failure is recorded", func(r *state.Run) bool { return len(r.Prepare) > 0 })
+	if got := r.Warnings(); !slices.Contains(got, warning) {
+		t.Errorf("got the warnings %q, want %q", got, warning)
+	}
+	if got := time.Duration(r.Prepare[0].NotBeforeMs-r.SubmittedMs) * time.Millisecond; got < time.Hour {
+		t.Errorf("got a delay of %v, want an hour", got)
 	}
 }
 

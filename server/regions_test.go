@@ -38,6 +38,14 @@ func startRegion(t *testing.T, name string, others ...*region) *region {
 	return r
 }
 
+// startIdleRegion starts a region that the others know, and that never registers with them: its server has stopped.
+func startIdleRegion(t *testing.T, name string, others ...*region) {
+	t.Helper()
+	r := startRegion(t, name)
+	r.shutdown()
+	r.federate(r.Server, others...)
+}
+
 func (r *region) start(others ...*region) {
 	r.t.Helper()
 	r.host = startPrepared(r.t, nil, r.dir, "", func(s *server.Server) { r.federate(s, others...) }, func(c *server.Config) {
@@ -237,29 +245,11 @@ func TestRegionsWithoutACLs(t *testing.T) {
 	ap.awaitRules("p=" + readRules)
 }
 
-// TestRegionOfAnEarlierLevel: a region that still has servers of 0.1.0 writes its own rules, and follows
-// once it is upgraded.
-func TestRegionOfAnEarlierLevel(t *testing.T) {
-	eu := startRegion(t, "eu")
-	eu.policy("p", readRules)
-	first := level.First
-	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: &first}
-	us.start(eu)
-	await(t, "us waits", func() bool { return strings.Contains(fmt.Sprint(us.ReplicationProblem().Err), "it is at level 0") })
-	us.policy("own", readRules)
-	us.shutdown()
-	us.limit = nil
-	us.start(eu)
-	us.awaitRules("own=" + readRules + " p=" + readRules)
-}
-
-// TestRunOfAbsentRegions: a run that names an unknown region is rejected. One that names a region of an earlier level waits
+// TestRunOfAbsentRegions: a run that names an unknown region is rejected. One that names a region that has not registered waits
 // for it, and says so.
 func TestRunOfAbsentRegions(t *testing.T) {
 	eu := startRegion(t, "eu")
-	first := level.First
-	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: &first}
-	us.start(eu)
+	startIdleRegion(t, "us", eu)
 	await(t, "eu knows us", func() bool { return len(eu.federation.List()) == 2 })
 	in := func(name string) sheaf.Job {
 		return job(count(2), func(j *sheaf.Job) {

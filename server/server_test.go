@@ -394,7 +394,7 @@ func TestSessionsAreIsolated(t *testing.T) {
 	}
 	defer conn.Close()
 	c := wire.NewServersClient(conn)
-	resp, err := c.Register(t.Context(), &wire.RegisterRequest{NodeJson: []byte(`{"id":"thief","region":"test"}`), BootId: "b"})
+	resp, err := c.Register(t.Context(), &wire.RegisterRequest{NodeJson: bareNode("thief", ""), BootId: "b"})
 	if err != nil {
 		t.Fatal(err)
 	}

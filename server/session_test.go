@@ -20,7 +20,7 @@ func TestNewRegistrationClosesStream(t *testing.T) {
 	defer conn.Close()
 	c := wire.NewServersClient(conn)
 	register := func() uint64 {
-		resp, err := c.Register(t.Context(), &wire.RegisterRequest{NodeJson: []byte(`{"id":"n","region":"test"}`), BootId: "b"})
+		resp, err := c.Register(t.Context(), &wire.RegisterRequest{NodeJson: bareNode("n", ""), BootId: "b"})
 		if err != nil {
 			t.Fatal(err)
 		}

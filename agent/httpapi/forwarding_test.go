@@ -127,26 +127,3 @@ func TestErrorDuringUploadIsForwarded(t *testing.T) {
 		})
 	}
 }
-
-// TestOldClientInFront: an agent of 0.1.0 forwards requests that concern itself if their path names a region. The server must not
-// serve them: it could leave the cluster instead of the client.
-func TestOldClientInFront(t *testing.T) {
-	left := false
-	a := bareAPI()
-	a.Leave = func(context.Context) error { left = true; return nil }
-	for forwardedBy, want := range map[string]int{"client": http.StatusNotFound, "": http.StatusNoContent} {
-		r := httptest.NewRequest(http.MethodPost, "/v1/region/global/agent/leave", strings.NewReader("{}"))
-		r.Host = "127.0.0.1"
-		r.Header.Set("Content-Type", "application/json")
-		if forwardedBy != "" {
-			r.Header.Set(proxy.HeaderForwardedBy, forwardedBy)
-		}
-		w := httptest.NewRecorder()
-		a.Handler().ServeHTTP(w, r)
-		if w.Code != want || left != (forwardedBy == "") ||
-			forwardedBy != "" && !strings.Contains(w.Body.String(), "there is nothing at POST /v1/region/global/agent/leave") {
-			t.Errorf("forwarded by %q: got %d %s, left: %t, want %d", forwardedBy, w.Code, w.Body, left, want)
-		}
-		left = false
-	}
-}

@@ -10,20 +10,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// coveredNames are the references and arguments that every client understands if it supports the rest of the job. Do not add to this
-// list: a new name needs a rule in level.ForJob.
+// coveredNames are the references and arguments that every client at the floor understands. Add to this list only when the floor rises: a
+// new name needs a rule in level.ForJob.
 var coveredNames = []string{
-	"partition.index", "partition.count", "job.id", "job.name", "execution.id", "attempt", "node.name", "execution.dir",
+	"partition.index", "partition.count", "job.id", "job.name", "execution.id", "attempt", "node.name", "execution.dir", "execution.slot",
 	"item.number", "item.key", "item.path", "item.paths", "item.name", "item.dir", "item.stem", "item.name_stem",
-	"image", "entrypoint", "args", "registry_secret", "host_paths", "command", "work_dir", "module",
+	"item.rel_path", "item.rel_dir", "item.rel_stem",
+	"image", "entrypoint", "args", "registry_secret", "host_paths", "command", "work_dir", "module", "cwd", "writable_root", "shell",
 }
 
-// TestEveryNameHasALevel: a client of 0.4.0 got a task with ${execution.slot}, and crashed.
+// TestEveryNameHasALevel: a client cannot run a task with a name that it does not know.
 func TestEveryNameHasALevel(t *testing.T) {
 	check := func(name, driver string, config map[string]any) {
 		job := &sheaf.Job{Task: sheaf.Task{Driver: driver, Config: config}}
-		if got, _ := level.ForJob(job); got < level.Listings && !slices.Contains(coveredNames, name) {
-			t.Errorf("%s of %s: got level %d, want that of the release which has added it", name, driver, got)
+		if got, _ := level.ForJob(job); got <= level.Floor && !slices.Contains(coveredNames, name) {
+			t.Errorf("%s of %s: got level %d, want one above the floor", name, driver, got)
 		}
 	}
 	for _, name := range slices.Concat(sheaf.References, sheaf.ItemReferences, slices.Collect(maps.Keys(references)),
@@ -37,5 +38,4 @@ func TestEveryNameHasALevel(t *testing.T) {
 			}
 		}
 	}
-	check("a cleared entrypoint", "containerd", map[string]any{"entrypoint": []any{""}})
 }

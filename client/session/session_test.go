@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 	"github.com/sheaf-run/agent/internal/testkit/leaktest"
@@ -89,6 +91,8 @@ func (r *recorder) Receive(_ context.Context, m *wire.FromServer) error {
 		r.record("welcome")
 	case *wire.FromServer_Lease:
 		r.record("lease")
+	case *wire.FromServer_Run:
+		r.record("run")
 	case *wire.FromServer_End:
 		r.record("end")
 		return errors.New("handler failed")
@@ -230,5 +234,24 @@ func TestRejectedPermanently(t *testing.T) {
 		}
 	case <-time.After(time.Minute):
 		t.Fatal("Run keeps retrying, want it to return")
+	}
+}
+
+// TestRunBelowFloor: the spec of a run from a log below the floor ends the stream, before the handler gets it.
+func TestRunBelowFloor(t *testing.T) {
+	for logLevel, want := range map[uint32]string{level.First: "closed", level.Floor - 1: "closed", level.Floor: "run"} {
+		t.Run(fmt.Sprint("level ", logLevel), func(t *testing.T) {
+			address := serve(t, &server{register: registerFrom(0), session: func(st wire.Servers_SessionServer) error {
+				_ = st.Send(&wire.FromServer{Body: &wire.FromServer_Welcome{Welcome: &wire.Welcome{}}})
+				_ = st.Send(&wire.FromServer{Body: &wire.FromServer_Run{Run: &wire.RunSpec{Run: "r", Level: logLevel}}})
+				<-st.Context().Done()
+				return nil
+			}})
+			r := newRecorder()
+			run(t, r, address)
+			for _, event := range []string{"hello", "welcome", want} {
+				r.await(t, event)
+			}
+		})
 	}
 }

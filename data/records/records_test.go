@@ -18,6 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/sheaf-run/agent/data/decompress"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/testkit/seeded"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -352,9 +353,13 @@ func TestInvalidFiles(t *testing.T) {
 		"open quote": {Rule{Kind: sheaf.RecordsCSV, MaxBytes: 9}, "a,b\n1,2\n\"3,4\n5,6\n", "in the record at line 3"},
 		"header": {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9, Header: 2}, "12345\n12345\n1\n",
 			"its header of 12 bytes leaves no space"},
-		"UTF-16":      {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\xff\xfea\x00\n\x00a\x00\n\x00", "UTF-16"},
-		"xz":          {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\xfd7zXZ\x00 and so on", "compressed by xz"},
-		"pretty JSON": {Rule{Kind: sheaf.RecordsJSONL, MaxBytes: 9}, "{}\n{\n \"a\":\n  1\n}\n", "is not a JSON value"},
+		"UTF-16":            {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\xff\xfea\x00\n\x00a\x00\n\x00", "UTF-16"},
+		"unmarked UTF-16LE": {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "a\x00\n\x00a\x00\n\x00", dialect.WideText},
+		"unmarked UTF-16BE": {Rule{Kind: sheaf.RecordsCSV, MaxBytes: 9}, "\x00a\x00\n\x00a\x00\n", dialect.WideText},
+		"UTF-32LE":          {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\xff\xfe\x00\x00a\x00\x00\x00\n\x00\x00\x00", dialect.WideText},
+		"UTF-32BE":          {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\x00\x00\xfe\xff\x00\x00\x00a\x00\x00\x00\n", dialect.WideText},
+		"xz":                {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\xfd7zXZ\x00 and so on", "compressed by xz"},
+		"pretty JSON":       {Rule{Kind: sheaf.RecordsJSONL, MaxBytes: 9}, "{}\n{\n \"a\":\n  1\n}\n", "is not a JSON value"},
 	} {
 		for _, mode := range []string{"streamed", "near the cuts"} {
 			yield := func(*sheaf.Piece) error { return nil }

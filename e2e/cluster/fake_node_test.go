@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/pki"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
@@ -80,9 +82,10 @@ func (p *fakeNode) session(ctx context.Context, server *harness.Agent) error {
 	servers := wire.NewServersClient(conn)
 	node, err := json.Marshal(sheaf.Node{
 		ID: sheaf.NodeID(p.name), Name: p.name, Class: p.name, Region: "global", Datacenter: "dc1",
-		Address:   p.c.Config.Network.Host.String() + ":1",
-		Resources: sheaf.Resources{CPU: slots * taskCPU, Memory: 64 << 30, Disk: 64 << 30, Pids: 100000},
-		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}},
+		Attributes: map[string]string{level.Attribute: strconv.Itoa(level.Newest)},
+		Address:    p.c.Config.Network.Host.String() + ":1",
+		Resources:  sheaf.Resources{CPU: slots * taskCPU, Memory: 64 << 30, Disk: 64 << 30, Pids: 100000},
+		Drivers:    []sheaf.NodeDriver{{Name: "mock", Healthy: true}},
 	})
 	if err != nil {
 		return err

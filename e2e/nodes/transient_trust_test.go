@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/internal/network/tunnel"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -47,7 +49,8 @@ func dialFakeTransient(t *testing.T, encoded string, change func(*tunnel.Token))
 		return nil, err
 	}
 	conn.Close()
-	f.node = sheaf.Node{ID: reply.Node, Name: reply.Name, Region: token.Region, Transient: &sheaf.NodeTransient{}}
+	f.node = sheaf.Node{ID: reply.Node, Name: reply.Name, Region: token.Region, Transient: &sheaf.NodeTransient{},
+		Attributes: map[string]string{level.Attribute: strconv.Itoa(level.Newest)}}
 	if f.conn, err = wire.DialThrough("leader", func(ctx context.Context) (net.Conn, error) {
 		conn, _, err := f.dialer.Dial(ctx, tunnel.Call)
 		return conn, err

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/rig/harness"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 var (
@@ -58,6 +60,7 @@ func TestFloorStopsNewLeader(t *testing.T) {
 		upgraded, held := c.Servers[i], c.Servers[:i]
 		c.upgradeHeld(upgraded)
 		c.checkHandsBack(upgraded, held)
+		checkServesOnlyOperators(t, upgraded)
 		w.waitProgress()
 		digests.waitCompared()
 		c.waitLevel(heldLevel)
@@ -88,6 +91,40 @@ func (c *cluster) checkHandsBack(upgraded *harness.Agent, held []*harness.Agent)
 	})
 	harness.WaitFor(c.T, "a held server leads", func() bool { return harness.LeaderAmong(held...) != nil })
 	c.waitHealthy()
+}
+
+// checkServesOnlyOperators checks that an upgraded server rejects reads of its own state below the floor, except those about the cause.
+func checkServesOnlyOperators(t *testing.T, upgraded *harness.Agent) {
+	t.Helper()
+	stale := staleClient(upgraded)
+	if _, _, err := stale.Nodes(t.Context(), api.Read{Stale: true}); sheaf.ClassOf(err) != sheaf.Unavailable ||
+		!strings.Contains(err.Error(), floorMessage) {
+		t.Errorf("the nodes: got %v, want Unavailable with %q", err, floorMessage)
+	}
+	if l, err := stale.Levels(t.Context()); err != nil || l.Level != heldLevel {
+		t.Errorf("the level: got %+v, %v, want %d", l, err, heldLevel)
+	}
+	if self, err := stale.Self(t.Context()); err != nil || self.Name != upgraded.Name {
+		t.Errorf("the agent: got %+v, %v, want %s", self, err, upgraded.Name)
+	}
+}
+
+// TestFloorIgnoresSilentServer: a dead server does not keep the others below the floor. It still holds back the levels above.
+func TestFloorIgnoresSilentServer(t *testing.T) {
+	t.Parallel()
+	c := newHeldCluster(t, harness.ClusterConfig{Servers: 3})
+	c.Start()
+	c.waitHealthy()
+	c.waitLevel(heldLevel)
+	for _, s := range c.Servers {
+		s.Stop()
+	}
+	c.Servers = c.Servers[1:]
+	for _, s := range c.Servers {
+		s.Body, s.Binary = strings.Replace(s.Body, holdSetting, "", 1), harness.Binary
+		s.Spawn()
+	}
+	c.waitLevel(level.Floor)
 }
 
 // TestFloorStopsNewClient: a client of this version runs nothing for a server below the floor, which might halt at its reports. It logs

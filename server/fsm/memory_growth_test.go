@@ -109,9 +109,6 @@ func TestGrowthForgetsAllMemoryFailures(t *testing.T) {
 func TestRetryWithMemory(t *testing.T) {
 	c := newMemoryCluster(t, 2, "0B", `{}`)
 	retry := func(mib int64) *fsm.Command { return fsm.NewCommand(&fsm.RetryRun{Run: "r", Memory: mib << 20}) }
-	if got, _ := retry(50).RequiredLevel(); got != level.Commands {
-		t.Errorf("got level %d, want %d", got, level.Commands)
-	}
 	if err := c.apply(retry(50)); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("before the end: got %v, want a conflict", err)
 	}

@@ -36,6 +36,9 @@ func newTerm(c Config) *Term {
 	if c.SupportedLevel == nil {
 		c.SupportedLevel = func(context.Context) (uint32, <-chan struct{}) { return level.First, nil }
 	}
+	if c.CheckPeerLevels == nil {
+		c.CheckPeerLevels = func(context.Context) error { return nil }
+	}
 	return New(c)
 }
 
@@ -103,10 +106,13 @@ func TestFollowUpAfterCancel(t *testing.T) {
 	}
 }
 
+// newestJob requires a level above the floor.
+var newestJob = &fsm.RegisterJob{Run: "r", JobJson: []byte(`{"name":"j","split":{"skip_dotfiles":true},"retry":{"attempts":1}}`)}
+
 // TestLevelIsCheckedBeforeLogging guards against entries at which older servers would halt.
 func TestLevelIsCheckedBeforeLogging(t *testing.T) {
 	term := newMemoryTerm()
-	if _, err := term.Propose(t.Context(), &fsm.FollowAccess{}); sheaf.ClassOf(err) != sheaf.Conflict || term.Snapshot().Index() != 0 {
+	if _, err := term.Propose(t.Context(), newestJob); sheaf.ClassOf(err) != sheaf.Conflict || term.Snapshot().Index() != 0 {
 		t.Errorf("got %v and index %d, want a conflict and no entry", err, term.Snapshot().Index())
 	}
 }
@@ -115,7 +121,7 @@ func TestLevelRisesForTheFirstCommand(t *testing.T) {
 	term := newMemoryTerm()
 	term.config.SupportedLevel = func(context.Context) (uint32, <-chan struct{}) { return level.Newest, nil }
 	mustPropose(t, term, &fsm.Bootstrap{ClusterId: "c"})
-	_, _ = term.Propose(t.Context(), &fsm.FollowAccess{}) // the state machine may reject it
+	_, _ = term.Propose(t.Context(), newestJob) // the state machine may reject it
 	if got := term.Snapshot().Level(); got != level.Newest {
 		t.Errorf("got level %d, want %d", got, level.Newest)
 	}

@@ -138,6 +138,7 @@ func TestResponses(t *testing.T) {
 	} {
 		receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Retry-After", c.retryAfter)
+			w.Header().Set("Date", now.Format(http.TimeFormat))
 			w.WriteHeader(c.want.Status)
 			_, _ = io.WriteString(w, c.body)
 		}))

@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
@@ -72,9 +70,8 @@ func TestGapFinder(t *testing.T) {
 	}{
 		"both answer": {&gapNode{gaps: []*wire.Gaps{{Partition: []uint32{2}, Attempt: []uint32{1}, Stdout: []uint64{0},
 			Stderr: []uint64{7}}}}, "nyyy", 7, ""},
-		"an earlier version": {&gapNode{err: status.Error(codes.Unimplemented, "unknown method")}, "nyyy", 0, ""},
-		"one is silent":      {&gapNode{err: errors.New("connection refused")}, "nynn", 0, "connection refused"},
-		"nonsense":           {&gapNode{gaps: []*wire.Gaps{{Partition: []uint32{2}}}}, "nynn", 0, "different lengths"},
+		"one is silent": {&gapNode{err: errors.New("connection refused")}, "nynn", 0, "connection refused"},
+		"nonsense":      {&gapNode{gaps: []*wire.Gaps{{Partition: []uint32{2}}}}, "nynn", 0, "different lengths"},
 	} {
 		a.queries = 0
 		f := &GapFinder{Snapshot: snap, Node: func(id sheaf.NodeID) (wire.NodesClient, error) {

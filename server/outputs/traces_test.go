@@ -58,7 +58,6 @@ func TestCheckTraces(t *testing.T) {
 		"unchanged": {"run", &traceNode{}, "", "", both},
 		"changed":   {"run", &traceNode{difference: `"/x" changed`}, `"/x" changed`, "", both},
 		"untraced":  {"run", &traceNode{untraced: []string{"producer", "deleted"}}, "", "producer", both},
-		"old node":  {"run", &traceNode{checkErr: status.Error(codes.Unimplemented, "unknown method")}, "", "producer", both},
 		"failing node": {"run", &traceNode{checkErr: status.Error(codes.Internal, "disk error")},
 			"node b cannot compare its files: disk error", "", both},
 		"unreachable node": {"run", &traceNode{gapNode: gapNode{err: errors.New("connection refused")}}, "", "", "[run producer] []"},

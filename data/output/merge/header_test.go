@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -131,6 +132,21 @@ func TestDifferentHeaders(t *testing.T) {
 		if got := fmt.Sprint(err); c.want == "" && err != nil || !strings.Contains(got, c.want) ||
 			err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
 			t.Errorf("%.40q: got %s, want %s", c.texts, got, c.want)
+		}
+	}
+}
+
+// TestWideTextIsNotJoined: the byte of a newline is only a part of a character there, so cutting off a header would shift the text.
+func TestWideTextIsNotJoined(t *testing.T) {
+	for name, text := range map[string]string{
+		"unmarked UTF-16LE": "a\x00\n\x001\x00\n\x00",
+		"unmarked UTF-16BE": "\x00a\x00\n\x001\x00\n",
+		"UTF-32LE":          "\xff\xfe\x00\x00a\x00\x00\x00\n\x00\x00\x001\x00\x00\x00\n\x00\x00\x00",
+		"UTF-32BE":          "\x00\x00\xfe\xff\x00\x00\x00a\x00\x00\x00\n\x00\x00\x001\x00\x00\x00\n",
+	} {
+		_, _, err := runMerge(t, tables, tablePartitions(text, text), 0)
+		if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), dialect.WideText) {
+			t.Errorf("%s: got %v, want a conflict with %q", name, err, dialect.WideText)
 		}
 	}
 }

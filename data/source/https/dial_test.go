@@ -37,15 +37,6 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// TestNeverDialed checks the first address of every range that no configuration allows.
-func TestNeverDialed(t *testing.T) {
-	for _, p := range blockedRanges {
-		if err := CheckAddress(p.Addr(), true); sheaf.ClassOf(err) != sheaf.Denied {
-			t.Errorf("%s: got %v, want Denied", p, err)
-		}
-	}
-}
-
 // TestNonStandardAddresses checks that non-standard spellings of addresses fail without a lookup.
 func TestNonStandardAddresses(t *testing.T) {
 	open := opener(t, Host{Pattern: "*"})

@@ -15,7 +15,7 @@ func TestProxy(t *testing.T) {
 	t.Setenv("NO_PROXY", "direct.test")
 	d := dialer{allowPrivate: true, resolve: func(_ context.Context, _, host string) ([]netip.Addr, error) {
 		if host == "blocked.test" {
-			return []netip.Addr{blockedRanges[0].Addr()}, nil
+			return []netip.Addr{netip.IPv4Unspecified()}, nil
 		}
 		return nil, &net.DNSError{IsNotFound: true}
 	}}

@@ -23,3 +23,12 @@ func TestClasses(t *testing.T) {
 		}
 	}
 }
+
+// TestBlockedRanges checks the first address of every range that no configuration allows.
+func TestBlockedRanges(t *testing.T) {
+	for _, p := range blockedRanges {
+		if !IsForbidden(p.Addr()) {
+			t.Errorf("%s: got an allowed address, want a forbidden one", p)
+		}
+	}
+}

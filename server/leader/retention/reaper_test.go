@@ -125,7 +125,7 @@ func TestRetentionWithReuse(t *testing.T) {
 			h.index++
 			txn := store.Begin(h.index, h.Clock.NowMs())
 			if n == upgrade {
-				txn.SetLevel(level.Recovery)
+				txn.SetLevel(level.Floor)
 			}
 			producer := [files]sheaf.RunID{id, id, id}
 			for p := range files {
@@ -146,6 +146,9 @@ func TestRetentionWithReuse(t *testing.T) {
 			txn.Commit()
 			runs, producers = append(runs, id), append(producers, producer)
 			h.RunChanged(store.Snapshot().Run(id))
+			if n < upgrade { // an earlier release has left this run
+				continue
+			}
 			if rapid.IntRange(0, 5).Draw(t, "leader") == 0 {
 				h.startTerm(policy)
 			}
@@ -167,7 +170,7 @@ func TestRetentionWithReuse(t *testing.T) {
 			for r := range snap.Runs() {
 				got = append(got, r.ID)
 			}
-			if slices.Sort(got); n >= upgrade && !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
+			if slices.Sort(got); !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
 				t.Fatalf("got the runs %v, want %v", got, slices.Sorted(maps.Keys(want)))
 			}
 		}

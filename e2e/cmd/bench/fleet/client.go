@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"math"
 	"math/rand/v2"
+	"strconv"
 	"sync"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/session"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -253,7 +255,8 @@ func (m *client) send(x *wire.FromClient) {
 func (m *client) node() ([]byte, error) {
 	return json.Marshal(sheaf.Node{
 		ID: m.id, Name: string(m.id), Region: "global", Datacenter: "dc1", Address: "127.0.0.1:1",
-		Resources: resources(m.work.Slots), Drivers: []sheaf.NodeDriver{{Name: "mock", Healthy: true}},
+		Attributes: map[string]string{level.Attribute: strconv.Itoa(level.Newest)},
+		Resources:  resources(m.work.Slots), Drivers: []sheaf.NodeDriver{{Name: "mock", Healthy: true}},
 	})
 }
 
