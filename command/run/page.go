@@ -29,7 +29,7 @@ func withPage(ctx context.Context, env target.Env, req *request.Request, run fun
 	}
 	ui, address, announcing := env.UI, "", env
 	showsList := req.Feed || req.Jobspec.File != "" || req.Background // there are several runs, or this process submits none
-	if !showsList {
+	if !showsList && !req.On.Local {
 		announcing.OnSubmit = func(client *api.Client, id sheaf.RunID) {
 			printPage(env, req, client.Address(), runPagePath+string(id))
 		}
@@ -50,6 +50,8 @@ func withPage(ctx context.Context, env target.Env, req *request.Request, run fun
 			address = a.Address
 			if showsList {
 				printPage(env, req, address, pagePath)
+			} else if req.On.Local { // the agent has only this job, so its name is enough
+				printPage(env, req, address, runPagePath+job.Name)
 			}
 			return use(a)
 		})

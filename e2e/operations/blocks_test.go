@@ -152,6 +152,9 @@ client {
 // machine: an agent kills the leftovers of an earlier one with the same directory, and machines see each other's
 // processes.
 func (r *reader) startWithConfig(config string) error {
+	if !strings.Contains(config, "enabled") { // its block replaces that of baseConfig, and the example shows only a setting to add
+		config = strings.Replace(config, "server {", "server {\n  enabled = true", 1)
+	}
 	r.s.write(r.machine+"/root/base.hcl", baseConfig)
 	r.s.write(r.machine+"/etc/sheaf.d/agent.hcl", config)
 	r.s.write(r.machine+"/root/own.hcl", fmt.Sprintf("data_dir = %q\n", "/var/lib/"+r.machine))

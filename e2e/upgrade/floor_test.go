@@ -185,7 +185,7 @@ func TestFloorRejectsOldClient(t *testing.T) {
 	}
 }
 
-// TestFloorRejectsHeldRegion: a region below the floor gets no share of a run, and logs why. The run ends once that region is upgraded.
+// TestFloorRejectsHeldRegion: a region below the floor gets no share of a run, and the home logs why. The run ends after an upgrade.
 func TestFloorRejectsHeldRegion(t *testing.T) {
 	t.Parallel()
 	current := newCluster(t, lastRelease, harness.ClusterConfig{Servers: 1, Clients: 1})
@@ -193,8 +193,8 @@ func TestFloorRejectsHeldRegion(t *testing.T) {
 	startRegions(t, current, held)
 	held.waitLevel(heldLevel)
 	current.Submit("mixed", fmt.Sprintf(mixedJob, false, filepath.Join(current.Shared, "in"), filepath.Join(held.Shared, "in")))
-	harness.WaitFor(t, "the held region logs its rejection", func() bool {
-		return countRejections(held.Servers[0], "region "+remoteRegion) > 0
+	harness.WaitFor(t, "the home logs the rejection", func() bool {
+		return countRejections(current.Servers[0], "region "+remoteRegion) > 0
 	})
 	if runs := held.Runs(); len(runs) > 0 {
 		t.Errorf("got the runs %+v in the held region, want none", runs)

@@ -35,6 +35,15 @@ func (h *Hub) RegisterRegion(ctx context.Context, region string, req *wire.Regis
 	return &wire.RegisterResponse{Session: reply.Session, ClusterId: snap.Cluster().ID, Epoch: snap.Epoch()}, nil
 }
 
+// checkRegionFloor rejects a region below the floor. It logs the reason, because that region shows it only in its debug log.
+func (h *Hub) checkRegionFloor(region string, hello *wire.Hello) error {
+	err := level.CheckFloor("region "+region, min(hello.Level, hello.LogLevel))
+	if err != nil {
+		h.Logger.Warn("rejected a region", "error", err)
+	}
+	return err
+}
+
 // ServeRegion handles the session of a region until the stream or the term ends.
 func (h *Hub) ServeRegion(st stream, region string) error { return h.serve(st, region) }
 

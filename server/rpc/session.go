@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server/dispatch"
@@ -98,7 +96,9 @@ func (h *Hub) serve(st stream, region string) error {
 		return err
 	}
 	if region != "" || sheaf.IsRegionNode(sheaf.NodeID(hello.Node)) {
-		err = cmp.Or(authorizeRegion(region, sheaf.NodeID(hello.Node)), level.CheckFloor("region "+region, min(hello.Level, hello.LogLevel)))
+		if err = authorizeRegion(region, sheaf.NodeID(hello.Node)); err == nil {
+			err = h.checkRegionFloor(region, hello)
+		}
 	} else {
 		err = authorizeNode(ctx, h.Snapshot(), sheaf.NodeID(hello.Node))
 	}
