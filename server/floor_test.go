@@ -33,7 +33,8 @@ func TestClientBelowFloor(t *testing.T) {
 	outdated.level = level.Floor - 1
 	for _, node := range [][]byte{outdated.describe("a", "127.0.0.1:1"), []byte(`{"id":"a","name":"a","region":"test"}`)} {
 		_, err := wire.NewServersClient(conn).Register(t.Context(), &wire.RegisterRequest{NodeJson: node, BootId: "b"})
-		if want := fmt.Sprint("needs level ", level.Floor); status.Code(err) != codes.AlreadyExists || !strings.Contains(err.Error(), want) {
+		want := fmt.Sprint("needs level ", level.Floor)
+		if status.Code(err) != codes.AlreadyExists || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want AlreadyExists with %q", node, err, want)
 		}
 	}

@@ -236,7 +236,8 @@ func TestOneIDHasOneName(t *testing.T) {
 		}
 		defer conn.Close()
 		all.Go(func() {
-			_, err := wire.NewServersClient(conn).Register(t.Context(), &wire.RegisterRequest{NodeJson: bareNode("same", name), BootId: "b"})
+			_, err := wire.NewServersClient(conn).Register(t.Context(),
+				&wire.RegisterRequest{NodeJson: bareNode("same", name), BootId: "b"})
 			won[i] = err == nil
 			if err != nil && status.Code(err) != codes.PermissionDenied {
 				t.Errorf("%s: got %v, want PermissionDenied", name, err)

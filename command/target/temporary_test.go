@@ -52,7 +52,8 @@ func TestClusterOutlivesInterrupt(t *testing.T) {
 		return outcome
 	})
 	if !errors.Is(err, outcome) || nodes.Err() == nil || !isClosed(agentEnded) {
-		t.Errorf("got %v, the nodes' end %v and the agent's end %t, want %v and both ended", err, nodes.Err(), isClosed(agentEnded), outcome)
+		t.Errorf("got %v, the nodes' end %v and the agent's end %t, want %v and both ended",
+			err, nodes.Err(), isClosed(agentEnded), outcome)
 	}
 }
 

@@ -55,7 +55,7 @@ func writeChain(t *testing.T, version, binary string) {
 		waitForDay(t, a, lastJob, day)
 	}
 	cli.MustRun(t, "standing", "pause", "fetch") // or a test in a later year would catch up on its schedule
-	if got, err := harness.Call[api.Levels](a.API.Levels); err != nil || int(got.Level) != *chainLevel {
+	if got, err := harness.Call[api.Levels](a.API.Levels); err != nil || got.Level != *chainLevel {
 		t.Fatalf("got level %d and %v, want level %d", got.Level, err, *chainLevel)
 	}
 	a.Kill()

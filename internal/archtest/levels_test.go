@@ -13,7 +13,9 @@ import (
 )
 
 // replayingPackages run inside the state machine, or generate and store old logs.
-var replayingPackages = []string{"internal/level", "server/fsm", "server/state", "server/match", "server/simtest", "server/consensus", "e2e"}
+var replayingPackages = []string{
+	"internal/level", "server/fsm", "server/state", "server/match", "server/simtest", "server/consensus", "e2e",
+}
 
 // TestNoLevelsBelowTheFloor: only code that replays old logs may name a level up to the floor. Elsewhere such a comparison is always true.
 func TestNoLevelsBelowTheFloor(t *testing.T) {

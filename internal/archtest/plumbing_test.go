@@ -18,7 +18,8 @@ var rawForms = []struct {
 		"internal/textfile": "", "data/dialect": "cuts files as they are", "command/run/donefile": "appends to its file",
 		"userfiles/scriptscan": "Python's own rule"}},
 	{`(?i)x1f\\x8b|0x1f, 0x8b|xb5\\x2f\\xfd|7zXZ|"BZh"`, "decompress.Format", map[string]string{"data/decompress": ""}},
-	{`169\.254\.0\.0|IsLinkLocalUnicast\(\) \|\| ip\.IsMulticast`, "iprange.IsForbidden", map[string]string{"internal/network/iprange": ""}},
+	{`169\.254\.0\.0|IsLinkLocalUnicast\(\) \|\| ip\.IsMulticast`, "iprange.IsForbidden",
+		map[string]string{"internal/network/iprange": ""}},
 	{`ReadFile\("/proc/(self/mountinfo|meminfo|cpuinfo)|readFile\("/proc/(meminfo|cpuinfo)`, "mountinfo or procfs", nil},
 	{`"/proc/[^"]*/stat"|\+ ?"/stat"`, "procstat.Read", map[string]string{"drivers/proctree": "reads each task's threads in every sample"}},
 	{`Header\.Get\("Retry-After"\)|header\.Get\("Retry-After"\)`, "retryafter.Parse", map[string]string{

@@ -9,6 +9,7 @@ import (
 // This file has the phrases of messages that name the flags and habits of the command line. A program that drives `agent run -feed`
 // has other ways to do the same, so it can get a code in the place of each.
 
+// The remedies that several packages suggest.
 const (
 	RemedyInstallPackages = "add -python or -conda FILE"
 	RemedyWriteToOut      = "write results to {out} or to a new file for each item, and logs to stderr"

@@ -74,7 +74,8 @@ func (k *Keychain) Lookup(ctx context.Context, host string) (Login, error) {
 	if name != "" {
 		found, err := runHelper(ctx, name, host)
 		if err != nil {
-			return Login{}, sheaf.Unavailable.Errorf("the node's credential helper %q failed for %s", helperPrefix+name, host).WithCause(err)
+			return Login{}, sheaf.Unavailable.Errorf("the node's credential helper %q failed for %s", helperPrefix+name, host).
+				WithCause(err)
 		}
 		if found != (Login{}) {
 			return found, nil

@@ -46,7 +46,8 @@ func (b *Builder) Load(ctx context.Context, path string) (*sheaf.Job, error) {
 		return nil, err
 	}
 	if len(jobs) > 1 {
-		return nil, exit.Usagef("the file has %d jobs, but this command takes one\n`agent job plan` shows what all of them would run", len(jobs))
+		return nil, exit.Usagef("the file has %d jobs, but this command takes one\n`agent job plan` shows what all of them would run",
+			len(jobs))
 	}
 	return jobs[0], nil
 }
