@@ -72,6 +72,8 @@ type Grants struct {
 	Publishes bool
 	// ProjectDir is that of the jobspec, or "" for the working directory. Links in inputs may lead into its hidden directories.
 	ProjectDir string
+	// ResultDirs are the absolute paths of the directories that have only results of this command. Inputs leave them out.
+	ResultDirs []string
 }
 
 // Agent is one process of a cluster.
@@ -125,6 +127,9 @@ func New(conf Config, opts Options) (_ *Agent, err error) {
 		bootstrapped: make(chan struct{}), registry: prometheus.NewRegistry(), endStart: endStart, findsAddress: findsAddress}
 	a.monitor = monitor.New(opts.Logger.Handler())
 	a.log = slog.New(a.monitor)
+	for _, warning := range conf.warnings {
+		a.log.Warn("check the configuration", "warning", warning)
+	}
 	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		agentCollector{a})
 	if conf.DataDir != "" {
@@ -287,8 +292,8 @@ func (a *Agent) buildHTTP() (*http.Server, error) {
 	if conf.Providers, err = a.conf.signInProviders(); err != nil {
 		return nil, err
 	}
-	if a.private != nil {
-		conf.Admit = checkOwner
+	if a.servesOnlyOwner() {
+		conf.Admit = a.checkOwner
 	}
 	if a.federation != nil {
 		conf.Regions = a.federation

@@ -1,10 +1,7 @@
 package agent
 
 import (
-	"fmt"
 	"log/slog"
-	"reflect"
-	"strings"
 
 	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/internal/network/pki"
@@ -54,26 +51,4 @@ func (a *Agent) checkServer() error {
 		_, err = pki.LoadTrust(a.keys, a.conf.Federation.CA)
 	}
 	return err
-}
-
-// blockSources has the file that has set each top-level block last.
-type blockSources map[string]string
-
-// keptSettings names what Config.merge keeps of an earlier block.
-var keptSettings = map[string]string{"acl": ", except for oidc", "client": ", except for file_root, s3, gs, https and exec"}
-
-// add records the blocks of a file, and returns a warning for each that replaces that of another.
-func (s blockSources) add(name string, file Config) (warnings []string) {
-	for field, value := range reflect.ValueOf(file).Fields() {
-		block, isBlock := strings.CutSuffix(field.Tag.Get("hcl"), ",block")
-		if !isBlock || value.IsNil() {
-			continue
-		}
-		if earlier := s[block]; earlier != "" {
-			warnings = append(warnings, fmt.Sprintf("the %s block of %s replaces that of %s%s\nmerge them into one file",
-				block, name, earlier, keptSettings[block]))
-		}
-		s[block] = name
-	}
-	return warnings
 }

@@ -161,7 +161,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 	conf.KeepDrivers, conf.Shell, conf.Engine = a.opts.Job != nil, a.opts.Shell, a.opts.Engine
 	if a.opts.Job != nil {
 		conf.SetupDir, conf.ImageDir = localexec.CacheDir("setup"), localexec.CacheDir("images")
-		conf.FollowsLink = followsOwnLinks(a.opts.ProjectDir)
+		conf.FollowsLink, conf.ResultDirs = followsOwnLinks(a.opts.ProjectDir), a.opts.ResultDirs
 	}
 	if job := a.opts.Job; job != nil && job.Parallelism != nil && a.opts.MoreJobs == nil {
 		conf.MaxConcurrent = job.Parallelism.Constant

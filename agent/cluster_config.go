@@ -113,7 +113,8 @@ func (c Config) applyCluster(savedAddresses []string) (Config, error) {
 		c.Federation = c.memberFederation(view, others)
 	}
 	client.Enabled = client.Enabled || c.Cluster.Client || !server.Enabled
-	client.Exec = client.Exec.over(&ExecConfig{Users: c.Cluster.Users})
+	client.Exec = new(*cmp.Or(client.Exec, &ExecConfig{}))
+	client.Exec.Users = cmp.Or(client.Exec.Users, c.Cluster.Users)
 	isSafe := !server.Enabled || client.Exec.Users != "" // no task may read a server's keys
 	switch {
 	case client.Drivers == nil && isSafe:

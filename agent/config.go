@@ -13,8 +13,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclparse"
+
+	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/drivers/schema"
@@ -33,8 +34,8 @@ const (
 // defaultRegion is the name of a cluster whose configuration sets none.
 const defaultRegion = "global"
 
-// Config is an agent's configuration. Files are HCL; later files override earlier ones, and a directory means its *.hcl files in
-// order of name.
+// Config is an agent's configuration. Files are HCL; a setting in a later file overrides that of an earlier one, and a directory means
+// its *.hcl files in order of name.
 type Config struct {
 	Name       string `hcl:"name,optional"`       // the host's name
 	Region     string `hcl:"region,optional"`     // "global"
@@ -59,7 +60,7 @@ type Config struct {
 	Cluster    *ClusterConfig    `hcl:"cluster,block"`
 
 	files    []string // from which it was read
-	warnings []string // about blocks that one file has replaced in another
+	warnings []string // about settings that come from another file than the rest of their block
 	isFinal  bool
 }
 
@@ -144,18 +145,9 @@ type ClientConfig struct {
 // ExecConfig configures the exec driver.
 type ExecConfig struct {
 	Users     string `hcl:"users,optional"`      // range of user IDs, from which each namespace gets one
-	HideFiles *bool  `hcl:"hide_files,optional"` // hide the agent's files from tasks; default: with ACLs, if that closes no directory
+	HideFiles *bool  `hcl:"hide_files,optional"` // hide the agent's files from tasks; default: with ACLs
 	// InheritEnv gives tasks the agent's variables, except its own and its credentials for buckets.
 	InheritEnv *bool `hcl:"inherit_env,optional"`
-}
-
-// over returns e with the settings of earlier that it lacks. Either may be nil.
-func (e *ExecConfig) over(earlier *ExecConfig) *ExecConfig {
-	if e == nil || earlier == nil {
-		return cmp.Or(e, earlier)
-	}
-	return &ExecConfig{Users: cmp.Or(e.Users, earlier.Users), HideFiles: cmp.Or(e.HideFiles, earlier.HideFiles),
-		InheritEnv: cmp.Or(e.InheritEnv, earlier.InheritEnv)}
 }
 
 // ACLConfig configures access control for the API.
@@ -215,7 +207,7 @@ type ContainerdConfig struct {
 // LoadConfig reads files and directories, in order. Errors name file, line and column.
 func LoadConfig(paths []string) (Config, error) {
 	var conf Config
-	var bodies []hcl.Body
+	var merged configMerger
 	parser := hclparse.NewParser()
 	for _, path := range paths {
 		files, err := configFiles(path)
@@ -227,25 +219,18 @@ func LoadConfig(paths []string) (Config, error) {
 			if err != nil {
 				return Config{}, err
 			}
-			bodies, conf.files = append(bodies, parsed.Body), append(conf.files, f)
+			merged.add(parsed.Body.(*hclsyntax.Body))
+			conf.files = append(conf.files, f)
 		}
 	}
-	sources := blockSources{}
-	for i, body := range bodies {
-		var file Config
-		if diags := gohcl.DecodeBody(body, configContext, &file); diags.HasErrors() {
-			return Config{}, configError(parser, diags)
-		}
-		if file.Ports != nil {
-			file.Ports.setDefaults()
-		}
-		if err := expandHome(reflect.ValueOf(&file)); err != nil {
-			return Config{}, err
-		}
-		conf = conf.merge(file)
-		conf.warnings = append(conf.warnings, sources.add(conf.files[i], file)...)
+	if diags := merged.decode(&conf); diags.HasErrors() {
+		return Config{}, configError(parser, diags)
 	}
-	return conf, nil
+	if conf.Ports != nil {
+		conf.Ports.setDefaults()
+	}
+	conf.warnings = merged.warnings()
+	return conf, expandHome(reflect.ValueOf(&conf))
 }
 
 func configFiles(path string) ([]string, error) {
@@ -275,43 +260,6 @@ func configError(parser *hclparse.Parser, diags hcl.Diagnostics) error {
 		return fmt.Errorf("describe the configuration's errors: %w", err)
 	}
 	return sheaf.Invalid.New("the configuration has errors:\n" + strings.TrimSpace(b.String())).WithField("config")
-}
-
-// merge returns c overridden by a later file: its settings and blocks replace earlier ones; file roots, addresses to
-// join, and S3, HTTPS and OIDC blocks accumulate.
-func (c Config) merge(o Config) Config {
-	c.Name = cmp.Or(o.Name, c.Name)
-	c.Region = cmp.Or(o.Region, c.Region)
-	c.Datacenter = cmp.Or(o.Datacenter, c.Datacenter)
-	c.DataDir = cmp.Or(o.DataDir, c.DataDir)
-	c.Bind = cmp.Or(o.Bind, c.Bind)
-	c.Advertise = cmp.Or(o.Advertise, c.Advertise)
-	c.LogLevel = cmp.Or(o.LogLevel, c.LogLevel)
-	c.Insecure = c.Insecure || o.Insecure
-	c.Join = append(c.Join, o.Join...)
-	c.Ports = cmp.Or(o.Ports, c.Ports)
-	c.Server = cmp.Or(o.Server, c.Server)
-	c.TLS = cmp.Or(o.TLS, c.TLS)
-	c.HTTP = cmp.Or(o.HTTP, c.HTTP)
-	if c.ACL != nil && o.ACL != nil {
-		o.ACL.OIDC = append(c.ACL.OIDC, o.ACL.OIDC...)
-	}
-	c.ACL = cmp.Or(o.ACL, c.ACL)
-	c.Audit = cmp.Or(o.Audit, c.Audit)
-	c.Gossip = cmp.Or(o.Gossip, c.Gossip)
-	c.Federation = cmp.Or(o.Federation, c.Federation)
-	c.Cluster = cmp.Or(o.Cluster, c.Cluster)
-	if o.Client != nil {
-		if c.Client != nil {
-			o.Client.FileRoots = append(c.Client.FileRoots, o.Client.FileRoots...)
-			o.Client.S3 = append(c.Client.S3, o.Client.S3...)
-			o.Client.GS = append(c.Client.GS, o.Client.GS...)
-			o.Client.HTTPS = append(c.Client.HTTPS, o.Client.HTTPS...)
-			o.Client.Exec = o.Client.Exec.over(c.Client.Exec) // a file that adds a file root must not end the isolation
-		}
-		c.Client = o.Client
-	}
-	return c
 }
 
 // Finalize sets the defaults of an agent and checks the whole configuration.

@@ -2,15 +2,10 @@ package agent
 
 import (
 	"context"
-	"fmt"
-	"net"
 	"os"
 	"os/exec"
-	"os/user"
-	"strconv"
 
 	"github.com/sheaf-run/agent/internal/network/gossip"
-	"github.com/sheaf-run/agent/internal/network/peeruid"
 	"github.com/sheaf-run/agent/internal/network/pki"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -80,34 +75,6 @@ func (a *Agent) Flush(ctx context.Context) { a.clients[0].Flush(ctx) }
 // OpenOutput opens a file of an attempt's output that the agent's first client keeps.
 func (a *Agent) OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error) {
 	return a.clients[0].OpenOutput(run, partition, attempt, output, path)
-}
-
-// checkOwner rejects connections of other users than this process's own and root.
-func checkOwner(c net.Conn) error {
-	uid, err := peeruid.Lookup(c)
-	if err == nil && (uid == 0 || uid == os.Geteuid()) {
-		return nil
-	}
-	owners := "root"
-	if self := os.Geteuid(); self != 0 {
-		owners = userName(self) + " and root"
-	}
-	if err != nil {
-		return sheaf.Denied.Errorf("this agent answers only %s, and cannot tell who sent the request", owners).WithCause(err).
-			WithHint("send it directly from this machine, not from a container or another machine; or start the agent with -acl or -open")
-	}
-	return sheaf.Denied.Errorf("this agent answers only %s, not %s", owners, userName(uid)).
-		WithHint(
-			"start your own with `agent dev`, or use sudo; to let others use this one, " +
-				"start it with -acl (with tokens) or -open (everyone)")
-}
-
-// userName returns a user's name, or the ID if the user has none.
-func userName(uid int) string {
-	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
-		return u.Username
-	}
-	return fmt.Sprintf("user %d", uid)
 }
 
 // withApptainer adds apptainer to the default drivers of a user's own client, if it is installed.

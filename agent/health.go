@@ -12,7 +12,7 @@ import (
 
 // parseJob parses a jobspec sent to the API. It has no directory, so relative paths are errors.
 func (a *Agent) parseJob(ctx context.Context, src jobspec.Source, vars map[string]string) (*sheaf.Job, error) {
-	job, _, err := jobspec.Parse(ctx, src, jobspec.Options{Vars: vars, Drivers: a.schemas()})
+	job, _, err := jobspec.Parse(ctx, src, jobspec.Options{Vars: vars, Drivers: a.schemas(), IsStored: true})
 	return job, err
 }
 

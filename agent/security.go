@@ -184,7 +184,9 @@ func (a *Agent) setupTLS() error {
 		return err
 	}
 	a.keys, a.dialer = keys, wire.Dialer{Keys: keys}
-	if missing := strings.Join(a.conf.missingProtections(), "; "); missing != "" && !a.opts.Dev {
+	if a.servesOnlyOwner() {
+		a.dialer.Admit = a.checkDialed
+	} else if missing := strings.Join(a.conf.missingProtections(), "; "); missing != "" && !a.opts.Dev {
 		if a.conf.loopback() {
 			a.log.Warn("every user of this machine can run programs through this agent", "missing", missing)
 		} else {
@@ -212,6 +214,9 @@ func (a *Agent) warnIfExpiring() {
 // newMux splits an RPC listener by protocol, over TLS unless keys is nil.
 func (a *Agent) newMux(l net.Listener, keys *pki.Keys) *wire.Mux {
 	if keys == nil {
+		if a.servesOnlyOwner() {
+			l = ownerListener{l, a.checkOwner}
+		}
 		return wire.NewMux(l)
 	}
 	start := time.Now().Add(-rejectionLogInterval)

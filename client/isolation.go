@@ -61,35 +61,28 @@ func (c *Client) isolation() (i executor.Isolation, err error) {
 	if k < 0 || hidden == nil {
 		return i, nil
 	}
-	if reason := c.reasonNotToHide(); reason != "" {
-		c.cfg.Logger.Warn("exec tasks can read the agent's keys and the results of all namespaces", "reason", reason,
-			"remedy", `set exec { hide_files = true }, or run the agent as root with exec { users = "200000-200999" }`)
+	if hide := c.cfg.HideFiles; hide != nil && !*hide {
+		c.cfg.Logger.Warn("exec tasks can read the agent's keys and the results of all namespaces", "reason", "hide_files is false",
+			"remedy", `remove it, or run the agent as root with exec { users = "200000-200999" }`)
 		return i, nil
 	}
 	c.cfg.Drivers = slices.Clone(c.cfg.Drivers)
 	d := &c.cfg.Drivers[k]
-	d.Env = append(slices.Clip(d.Env), exec.Isolation{Hidden: hidden, Users: c.cfg.hasUsers()}.Setting())
+	if isRootless := os.Geteuid() != 0; isRootless {
+		i.SparesAdministrators = c.cfg.HideFiles == nil
+		if dir, err := os.UserCacheDir(); err == nil { // tasks could not create it in a closed home
+			_ = os.Mkdir(dir, 0o700) // usually it exists
+		}
+		i.ClosedDirs = c.closedDirs()
+	}
+	d.Env = append(slices.Clip(d.Env),
+		exec.Isolation{Hidden: hidden, Users: c.cfg.hasUsers(), SparesAdministrators: i.SparesAdministrators}.Setting())
 	i.Enabled = true
 	if c.cfg.hasUsers() {
 		syscall.Umask(syscall.Umask(0o022) & 0o022) // other users must be able to read what is staged for them
 		i.Users, err = users.Open(filepath.Join(c.dir, "users.json"), c.cfg.Users)
 	}
 	return i, err
-}
-
-// reasonNotToHide returns why exec tasks keep their access to the agent's files, or "". Unless it is configured, hiding must not break
-// the jobs that a cluster ran before its upgrade.
-func (c *Client) reasonNotToHide() string {
-	hide := c.cfg.HideFiles
-	switch {
-	case hide != nil && !*hide:
-		return "hide_files is false"
-	case hide == nil && os.Geteuid() != 0:
-		if dirs := c.closedDirs(); len(dirs) > 0 {
-			return "without root, hiding them keeps tasks from creating files in " + strings.Join(dirs, ", ")
-		}
-	}
-	return ""
 }
 
 // closedDirs returns the directories in which tasks cannot create files, if Landlock hides the agent's.
@@ -104,7 +97,7 @@ func (c *Client) warnExposed(drivers []sheaf.NodeDriver) {
 			c.cfg.Logger.Warn("namespaces are not isolated from each other's exec tasks", "reason", exposed,
 				"remedy", `run the agent as root with exec { users = "200000-200999" }, or set exec = "deny" in policies`)
 		}
-		if d.Attributes["driver.exec.isolation"] == "landlock" {
+		if d.Attributes[sheaf.ExecIsolationAttribute] == "landlock" {
 			if dirs := c.closedDirs(); len(dirs) > 0 {
 				c.cfg.Logger.Warn("exec tasks cannot list these directories or create files directly in them", "directories", dirs,
 					"reason", "they contain files of the agent, which Landlock hides", "hidden", c.hidden(),

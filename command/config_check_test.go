@@ -17,7 +17,8 @@ func TestConfigCheck(t *testing.T) {
 		code                int
 	}{
 		"valid":       {first: server},
-		"replaced":    {first: server, second: server, want: "b.hcl replaces that of"},
+		"replaced":    {first: server, second: server},
+		"merged":      {first: server, second: "server { bootstrap_expect = 1 }", want: "b.hcl is merged with settings of earlier files"},
 		"ports":       {first: server + "ports { http = 7611 }", want: "set twice", code: 2},
 		"no role":     {want: "no role", code: 2},
 		"log level":   {first: server + `log_level = "loud"`, want: "log level", code: 2},

@@ -133,7 +133,7 @@ func withPlanner(ctx context.Context, e *env, b *flagjob.Builder, job *sheaf.Job
 	}
 	keeper := upload.NewKeeper(ctx, e.ui, p.Client)
 	defer keeper.Close()
-	keeper.ProjectDir = b.Dir()
+	keeper.Expect([]*sheaf.Job{job}, upload.Screen{ProjectDir: b.Dir()})
 	if err := keeper.Resolve(ctx, job, upload.Printers(e.ui)); err != nil { // clients list the files
 		return err
 	}

@@ -26,7 +26,7 @@ func jobResults(e *env) *cobra.Command {
 	c := runIDCommand(e, "results JOB", "Download the result of a run",
 		"Downloads the result of a run to a folder: outputs, stdout and stderr of all partitions, and a manifest.\n"+
 			"It verifies the files' digests, and resumes earlier downloads, even in the middle of a file. Without -o, it lists "+
-			"the files.\n"+
+			"the files.\nUnless the run has succeeded, it writes what exists, and exits with 3.\n"+
 			"With -provenance, it shows which partitions produced a file, or all files below a directory, on which nodes, from "+
 			"which inputs, and with which task.",
 		func(ctx context.Context, client *api.Client, id string) (err error) {
@@ -70,6 +70,9 @@ func jobResults(e *env) *cobra.Command {
 			s := sheaf.RunSummary{RunStub: run.RunStub}
 			progress.FetchLogGaps(ctx, client, &s)
 			progress.PrintLogGaps(e.ui.Stderr, s)
+			if run.Status != sheaf.RunSucceeded {
+				return exit.Errorf(exit.RunFailed, "the result in %s is incomplete: run %s has the status %s", dir, run.ID, run.Status)
+			}
 			return nil
 		})
 	c.PreRun = func(c *cobra.Command, _ []string) {

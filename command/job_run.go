@@ -137,7 +137,8 @@ func (j *jobRunCommand) selectTarget(c *cobra.Command) (kind target.Kind, argume
 	}
 	j.targets.WarnIgnored(j.Env, kind)
 	b := j.Builder
-	b.ResultDir, b.Local = j.Dir, j.On.Local
+	j.ConfigureBuilder()
+	b.Local, b.IsLasting = j.On.Local, b.IsLasting && !j.printOnly
 	if hasOwnFiles := j.On.Remote && !j.On.SharedFS; on != "" && hasOwnFiles && (j.On.Standing || !j.printOnly) {
 		b.Upload = true
 	}

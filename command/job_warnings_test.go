@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/treetest"
 )
@@ -73,17 +74,17 @@ func TestWarnings(t *testing.T) {
 	r := startRecorder(t, warningFiles())
 	const table, each = "-rows t.csv ", "-input data:/in -each "
 	for _, tt := range []struct{ args, want string }{ // arguments are separated by spaces, and _ is a space within one
-		{table + "-- sh -c echo_{name}", "{name} becomes a part of the shell's script"},
-		{table + "-- timeout 5 sh -c echo_{name}", "shell's script"},
-		{table + "-- env A=1 /bin/bash -ce echo_{name}", "shell's script"},
-		{table + "-- bash -o pipefail -c -- echo_{name}", "shell's script"},
-		{table + "-- bash -c -eo pipefail echo_{name}", "shell's script"},
-		{table + "-image alpine -- -c echo_{name}", "shell's script"},
+		{table + "-- sh -c echo_{name}", ""}, // a shell gets the value as a variable
+		{table + "-- timeout 5 sh -c echo_{name}", ""},
+		{table + "-- env A=1 /bin/bash -ce echo_{name}", ""},
+		{table + "-- bash -o pipefail -c -- echo_{name}", ""},
+		{table + "-- bash -c -eo pipefail echo_{name}", ""},
+		{table + "-image alpine -- -c echo_{name}", ""},
 		{table + "-- python3 -u -c print('{name}')", "script of python3"},
 		{table + "-- perl -ne print_{name}", "script of perl"},
 		{table + "-- awk -F , /{name}/", "script of awk"},
 		{table + "-- flock lock -c echo_{name}", "script of flock"},
-		{each + "-- sh -c wc_{}", "{} becomes a part"},
+		{each + "-- sh -c wc_{}", ""},
 		{"script.json", "${row.name} becomes a part"},
 		{"-param p=a;b param.json", "${param.p} becomes a part"},
 		{"-param p=a param.json", ""},
@@ -198,6 +199,18 @@ func TestLocalPrintsTheReduce(t *testing.T) {
 			if text, err := os.ReadFile("result/" + name); string(text) != want || got.code != 0 {
 				t.Errorf("%s: got %q, %v, want %q\n%s", name, text, err, want, got.err)
 			}
+		}
+	}
+}
+
+// TestPlaceholdersStayText: wherever the script of a shell is, a value reaches it as a variable.
+func TestPlaceholdersStayText(t *testing.T) {
+	t.Chdir(treetest.Write(t, warningFiles()))
+	for _, shell := range []string{"-- sh -c", "-- timeout 5 sh -c", "-- env A=1 /bin/bash -ce", "-- bash -o pipefail -c --",
+		"-- bash -c -eo pipefail", "-image alpine -- -c"} {
+		got := runCLI(t.Context(), append(strings.Fields("job run -print -rows t.csv "+shell), "echo {name}")...)
+		if !strings.Contains(got.out, shellscript.ValuePrefix+"1") || strings.Contains(got.out, "echo ${row.name}") {
+			t.Errorf("%s: got %+v, want a variable in the script", shell, got)
 		}
 	}
 }

@@ -53,9 +53,9 @@ func TestCommandsKeepTheUsersFiles(t *testing.T) {
 	}
 	wantExit(t, exit.OK, "", inside("-glob", "/**/*.txt")...)
 	wantExit(t, exit.Usage, "would read its earlier result", inside("-glob", "/**/*.txt")...)
-	wantExit(t, exit.Usage, "would read its earlier result", inside("-glob", "/*/")...)
+	wantExit(t, exit.Usage, "would read its own result", inside("-glob", "/*/")...)
 	wantExit(t, exit.OK, "", inside("-glob", "/data/*.txt")...)
-	wantExit(t, exit.OK, "tasks see the earlier result", inside()...)
+	wantExit(t, exit.Usage, "would read its own result", inside()...)
 	spec := writeFile(t, "publish.hcl", `job "p" {
   input "in" {
     source = "p"
@@ -68,7 +68,7 @@ func TestCommandsKeepTheUsersFiles(t *testing.T) {
   output "o" { path = "/o" }
   publish { to = "file://`+dir+`/p/published" }
 }`)
-	wantExit(t, exit.OK, "tasks see the results of earlier runs", "job", "plan", spec)
+	wantExit(t, exit.Usage, "tasks would read the results of earlier runs", "job", "plan", spec)
 	wantExit(t, exit.OK, "", "job", "run", "-file", "p", "-o", "p/r", "--", "find", "p", "-type", "f")
 	wantContent(t, "p/r/stdout", "p/data/a.txt\n")
 

@@ -16,6 +16,7 @@ import (
 // WorkingDir describes the mounts in an execution's working directory.
 type WorkingDir struct {
 	Output string            // directory of the host that is the working directory; "" lets the driver choose
+	Dirs   []*driverpb.Mount // the inputs of a shell; their targets are relative, and exist
 	Files  []*driverpb.Mount // the job's own files; their targets are relative
 }
 
@@ -46,6 +47,8 @@ func CutWorkingDir(mounts []*driverpb.Mount) (dir WorkingDir, others []*driverpb
 			dir.Output = m.GetSource()
 		case !filepath.IsLocal(t) || path.Clean(t) != t:
 			return dir, nil, fmt.Errorf("mount %s: not a clean path in the working directory", t)
+		case m.GetIsDirectory():
+			dir.Dirs = append(dir.Dirs, m)
 		default:
 			dir.Files = append(dir.Files, m)
 		}
@@ -59,17 +62,27 @@ func CutWorkingDir(mounts []*driverpb.Mount) (dir WorkingDir, others []*driverpb
 	return dir, others, nil
 }
 
+// DirsAt returns the mounts of Dirs for a working directory.
+func (d WorkingDir) DirsAt(dir string) (mounts []*driverpb.Mount) {
+	for _, m := range d.Dirs {
+		mounts = append(mounts, &driverpb.Mount{Source: m.GetSource(), Target: path.Join(dir, m.GetTarget()), ReadOnly: true,
+			NoSymlinks: m.GetNoSymlinks(), Owned: m.GetOwned()})
+	}
+	return mounts
+}
+
 // CopyFiles copies the job's files into a working directory on the host.
 func (d WorkingDir) CopyFiles(dir string) error {
 	for _, m := range d.Files {
-		if err := copyFile(m.GetSource(), filepath.Join(dir, m.GetTarget())); err != nil {
+		if err := CopyFile(m.GetSource(), filepath.Join(dir, m.GetTarget())); err != nil {
 			return fmt.Errorf("put file %q of the job in place: %w", m.GetTarget(), err)
 		}
 	}
 	return nil
 }
 
-func copyFile(from, to string) error {
+// CopyFile creates a copy of a file, with its mode and time.
+func CopyFile(from, to string) error {
 	src, err := os.Open(from)
 	if err != nil {
 		return err

@@ -21,6 +21,7 @@ type decoder struct {
 	ctx     *hcl.EvalContext
 
 	forImage bool // see Options.ForImage
+	isStored bool // see Options.IsStored
 	hasFiles bool // the caller reads the files and the table that the job names
 
 	positions        map[string]hcl.Range // JSON path to position; "" is the job's header
@@ -39,6 +40,9 @@ type decoder struct {
 
 // sensitiveMark marks the values of sensitive variables during evaluation.
 type sensitiveMark struct{}
+
+// codeMark marks a value from outside the jobspec that a shell would not take for text. It is the name of the variable.
+type codeMark string
 
 // report records an error at a range, and marks its field as failed.
 func (d *decoder) report(rng hcl.Range, p *sheaf.Error) {
@@ -179,6 +183,14 @@ func (d *decoder) evalMarked(path string, e hclsyntax.Expression) (v cty.Value, 
 	if v.HasMarkDeep(sensitiveMark{}) {
 		d.sensitivePaths[path] = true
 	}
+	if strings.HasSuffix("."+path, ".shell") {
+		for name := range cty.ValueMarksOfTypeDeep[codeMark](v) {
+			d.report(e.Range(), sheaf.Invalid.Errorf("the value of variable %s would become code in shell", quoted(string(name))).
+				WithField(path).WithHintf(`pass it as text: add env = { %[1]s = var.%[2]s }, and write "$%[1]s" in shell`,
+				sheaf.VariableName(string(name)), name))
+			return cty.NilVal, false
+		}
+	}
 	if !v.IsWhollyKnown() { // from an expression with a syntax error
 		d.failedPaths[path] = true
 		return cty.NilVal, false
@@ -203,12 +215,12 @@ func evaluate(src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, Diag
 	if body == nil {
 		return nil, nil, d.diags.truncate()
 	}
-	d.forImage, d.hasFiles = opts.ForImage, src.Dir != "" || src.HasFiles
+	d.forImage, d.isStored, d.hasFiles = opts.ForImage, opts.IsStored, src.Dir != "" || src.HasFiles
 	job, others := d.document(body, opts, limit)
 	d.complete(job, opts.Local)
 	d.warnMixedNormalization(src)
 	jobs := d.pipeline(job, others, opts.Local)
-	d.warnChangedNumbers()
+	d.reportChangedNumbers()
 	return jobs, d.warnings, d.diags.truncate()
 }
 
@@ -225,6 +237,7 @@ func (d *decoder) complete(job *sheaf.Job, local bool) {
 	}
 	d.resolve(job, local)
 	d.validate(job)
+	d.rejectSensitive()
 	d.warnEmptyEntrypoint("task", &job.Task)
 	if job.Reduce != nil {
 		d.warnEmptyEntrypoint("reduce.task", &job.Reduce.Task)

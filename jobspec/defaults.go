@@ -97,6 +97,7 @@ func applyDefaults(j *sheaf.Job, isSet func(path string) bool) {
 	if t := j.Trigger; t != nil {
 		setDefault(isSet, "trigger.poll", &t.Poll, defaultPoll)
 	}
+	markStatedZeros(j, isSet)
 	SettleUnstated(j)
 }
 

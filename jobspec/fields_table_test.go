@@ -56,23 +56,24 @@ const (
 
 // fieldDecisions has a row for every field of sheaf.Job and driverpb.Start, at any depth.
 var fieldDecisions = map[string]decision{
-	"Name":        {level.First, inScope, verbatim, inPoolKey, copied, printed},
-	"Type":        {level.First, inScope, verbatim, notInPoolKey, copied, printed},
-	"Region":      {level.First, inScope, verbatim, notInPoolKey, copied, printed},
-	"Namespace":   {level.First, inScope, verbatim, inPoolKey, copied, printed},
-	"Datacenters": {level.First, placement, verbatim, notInPoolKey, copied, printed},
-	"Priority":    {level.First, placement, verbatim, notInPoolKey, copied, printed},
-	"Count":       {level.First, inShards, verbatim, notInPoolKey, homeOnly, printed}, // the home assigns the number
-	"Timeout":     {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Reuse":       {level.First, inScope, verbatim, notInPoolKey, homeOnly, printed},
-	"Isolation":   {level.First, placement, verbatim, inPoolKey, copied, printed},
-	"Backups":     {level.First, placement, verbatim, notInPoolKey, copied, printed},
-	"Meta":        {level.First, afterRun, filledIn, notInPoolKey, copied, printed},
-	"Compat":      {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"After":       {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Templated":   {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted}, // derived by the parser
-	"ScheduledAt": {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted}, // set by a start
-	"Keep":        {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Name":          {level.First, inScope, verbatim, inPoolKey, copied, printed},
+	"Type":          {level.First, inScope, verbatim, notInPoolKey, copied, printed},
+	"Region":        {level.First, inScope, verbatim, notInPoolKey, copied, printed},
+	"Namespace":     {level.First, inScope, verbatim, inPoolKey, copied, printed},
+	"Datacenters":   {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Priority":      {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Count":         {level.First, inShards, verbatim, notInPoolKey, homeOnly, printed}, // the home assigns the number
+	"Timeout":       {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Reuse":         {level.First, inScope, verbatim, notInPoolKey, homeOnly, printed},
+	"Isolation":     {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Backups":       {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Meta":          {level.First, afterRun, filledIn, notInPoolKey, copied, printed},
+	"Compat":        {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"After":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Templated":     {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},        // derived by the parser
+	"ScheduledAt":   {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},        // set by a start
+	"Administrator": {level.Defaults, placement, verbatim, notInPoolKey, homeOnly, notPrinted}, // set by the servers
+	"Keep":          {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
 	"Inputs.Name":         {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Inputs.Source":       {level.First, inShards, filledIn, notInPoolKey, copied, printed},
@@ -82,6 +83,9 @@ var fieldDecisions = map[string]decision{
 	"Inputs.Latest":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Inputs.AllowMissing": {level.First, inShards, verbatim, notInPoolKey, copied, printed},    // only with Latest
 	"Inputs.Result":       {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // likewise
+	"Inputs.NotLatest":    {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
+	"Inputs.AllowEmpty":   {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
+	"Inputs.ByContent":    {level.Defaults, inShards, verbatim, notInPoolKey, copied, notPrinted}, // filled in at submission
 	"Inputs.Region":       {level.First, placement, verbatim, notInPoolKey, filtered, printed},
 
 	"Split.BasePath":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
@@ -103,6 +107,8 @@ var fieldDecisions = map[string]decision{
 	"Split.Combine.Over.Outer": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.SkipDotfiles":       {level.Defaults, inShards, verbatim, notInPoolKey, copied, notPrinted}, // filled in at submission
 	"Split.SkipHidden":         {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.TakesHidden":        {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.NoHeader":           {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Each":               {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Paths":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Size":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
@@ -139,6 +145,8 @@ var fieldDecisions = map[string]decision{
 	"Task.Files.SHA256":             {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Files.Modified":           {level.First, uncompared, verbatim, inPoolKey, copied, printed},
 	"Task.AwaitBackground":          {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.KillsBackground":          {level.Defaults, uncompared, verbatim, inPoolKey, copied, printed},
+	"Task.AwaitBriefly":             {level.Defaults, uncompared, verbatim, inPoolKey, copied, notPrinted}, // filled in at submission
 	"Task.Trace":                    {level.First, uncompared, verbatim, inPoolKey, copied, printed},
 	"Task.Timeout":                  {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillSignal":               {level.First, placement, verbatim, inPoolKey, copied, printed},
@@ -180,6 +188,7 @@ var fieldDecisions = map[string]decision{
 	"Outputs.Path":       {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Outputs.Merge":      {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 	"Outputs.OnConflict": {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.NoHeader":   {level.Defaults, afterRun, verbatim, notInPoolKey, copied, printed},
 	"Outputs.Header":     {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 
 	"Retry.Attempts":  {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
@@ -240,42 +249,45 @@ var fieldDecisions = map[string]decision{
 	"Notify.On":        {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
 	// What a driver gets for an execution. Only the pool key applies.
-	"Start.Execution":         {poolKey: notInPoolKey},
-	"Start.Handle":            {poolKey: inPoolKey},
-	"Start.ConfigJson":        {poolKey: notInPoolKey}, // applied per execution; the image is part of Handle
-	"Start.Env":               {poolKey: notInPoolKey}, // applied per execution
-	"Start.ExactEnv":          {poolKey: notInPoolKey},
-	"Start.Mounts.Source":     {poolKey: notInPoolKey}, // mounted per execution
-	"Start.Mounts.Target":     {poolKey: notInPoolKey}, // containerd adds the mount points to its key
-	"Start.Mounts.ReadOnly":   {poolKey: notInPoolKey},
-	"Start.Mounts.NoSymlinks": {poolKey: notInPoolKey},
-	"Start.Mounts.Owned":      {poolKey: notInPoolKey},
-	"Start.Mounts.Secret":     {poolKey: notInPoolKey},
-	"Start.Stdin.Path":        {poolKey: notInPoolKey},
-	"Start.Stdin.Header":      {poolKey: notInPoolKey},
-	"Start.Stdin.Offset":      {poolKey: notInPoolKey},
-	"Start.Stdin.Length":      {poolKey: notInPoolKey},
-	"Start.Worker.Stdout":     {poolKey: notInPoolKey}, // a worker's sandbox is not kept
-	"Start.Worker.Stderr":     {poolKey: notInPoolKey},
-	"Start.WorkDir":           {poolKey: notInPoolKey},
-	"Start.OomOffset":         {poolKey: notInPoolKey}, // follows from Share and MemoryBytes
-	"Start.SampleMemory":      {poolKey: notInPoolKey},
-	"Start.User":              {poolKey: notInPoolKey}, // only exec gets it, which keeps no sandbox
-	"Start.AwaitBackground":   {poolKey: notInPoolKey}, // applied per execution
-	"Start.Tracing.Roots":     {poolKey: notInPoolKey}, // only exec gets it
-	"Start.Tracing.Own":       {poolKey: notInPoolKey},
-	"Start.Tracing.Copy":      {poolKey: notInPoolKey},
-	"Start.Tracing.Reuse":     {poolKey: notInPoolKey},
-	"Start.Tracing.Path":      {poolKey: notInPoolKey},
-	"Start.CpuMhz":            {poolKey: inPoolKey},
-	"Start.MemoryBytes":       {poolKey: inPoolKey},
-	"Start.DiskBytes":         {poolKey: notInPoolKey},
-	"Start.Pids":              {poolKey: inPoolKey},
-	"Start.Network":           {poolKey: inPoolKey},
-	"Start.Share":             {poolKey: inPoolKey},
-	"Start.Devices.Names":     {poolKey: notInPoolKey}, // the client clears Share, so the sandbox is not kept
-	"Start.Devices.EditsJson": {poolKey: notInPoolKey},
-	"Start.Devices.Env":       {poolKey: notInPoolKey},
+	"Start.Execution":           {poolKey: notInPoolKey},
+	"Start.Handle":              {poolKey: inPoolKey},
+	"Start.ConfigJson":          {poolKey: notInPoolKey}, // applied per execution; the image is part of Handle
+	"Start.Env":                 {poolKey: notInPoolKey}, // applied per execution
+	"Start.ExactEnv":            {poolKey: notInPoolKey},
+	"Start.Mounts.Source":       {poolKey: notInPoolKey}, // mounted per execution
+	"Start.Mounts.Target":       {poolKey: notInPoolKey}, // containerd adds the mount points to its key
+	"Start.Mounts.ReadOnly":     {poolKey: notInPoolKey},
+	"Start.Mounts.NoSymlinks":   {poolKey: notInPoolKey},
+	"Start.Mounts.Owned":        {poolKey: notInPoolKey},
+	"Start.Mounts.IsDirectory":  {poolKey: notInPoolKey},
+	"Start.Mounts.Secret":       {poolKey: notInPoolKey},
+	"Start.Stdin.Path":          {poolKey: notInPoolKey},
+	"Start.Stdin.Header":        {poolKey: notInPoolKey},
+	"Start.Stdin.Offset":        {poolKey: notInPoolKey},
+	"Start.Stdin.Length":        {poolKey: notInPoolKey},
+	"Start.Worker.Stdout":       {poolKey: notInPoolKey}, // a worker's sandbox is not kept
+	"Start.Worker.Stderr":       {poolKey: notInPoolKey},
+	"Start.WorkDir":             {poolKey: notInPoolKey},
+	"Start.OomOffset":           {poolKey: notInPoolKey}, // follows from Share and MemoryBytes
+	"Start.SampleMemory":        {poolKey: notInPoolKey},
+	"Start.User":                {poolKey: notInPoolKey}, // only exec gets it, which keeps no sandbox
+	"Start.AwaitBackground":     {poolKey: notInPoolKey}, // applied per execution
+	"Start.BackgroundTimeoutMs": {poolKey: notInPoolKey},
+	"Start.Administrator":       {poolKey: notInPoolKey}, // only exec gets it
+	"Start.Tracing.Roots":       {poolKey: notInPoolKey}, // only exec gets it
+	"Start.Tracing.Own":         {poolKey: notInPoolKey},
+	"Start.Tracing.Copy":        {poolKey: notInPoolKey},
+	"Start.Tracing.Reuse":       {poolKey: notInPoolKey},
+	"Start.Tracing.Path":        {poolKey: notInPoolKey},
+	"Start.CpuMhz":              {poolKey: inPoolKey},
+	"Start.MemoryBytes":         {poolKey: inPoolKey},
+	"Start.DiskBytes":           {poolKey: notInPoolKey},
+	"Start.Pids":                {poolKey: inPoolKey},
+	"Start.Network":             {poolKey: inPoolKey},
+	"Start.Share":               {poolKey: inPoolKey},
+	"Start.Devices.Names":       {poolKey: notInPoolKey}, // the client clears Share, so the sandbox is not kept
+	"Start.Devices.EditsJson":   {poolKey: notInPoolKey},
+	"Start.Devices.Env":         {poolKey: notInPoolKey},
 }
 
 var sampleUpload = sheaf.UploadURL("default", strings.Repeat("0", 64))

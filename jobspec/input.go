@@ -16,6 +16,7 @@ func (b *block) input() sheaf.Input {
 	b.boolArg("broadcast", &in.Broadcast)
 	b.boolArg("upload", &in.Upload)
 	b.boolArg("latest", &in.Latest)
+	b.boolArg("allow_empty", &in.AllowEmpty)
 	b.boolArg("allow_missing", &in.AllowMissing)
 	b.reportUnknown()
 	return in
@@ -77,7 +78,8 @@ func (w *writer) input(in sheaf.Input) {
 	w.stringArg("region", in.Region, "")
 	w.boolArg("broadcast", in.Broadcast, false)
 	w.boolArg("upload", in.Upload, false)
-	w.boolArg("latest", in.Latest, false)
+	w.boolArg("latest", in.Latest, in.NotLatest)
+	w.boolArg("allow_empty", in.AllowEmpty, false)
 	w.boolArg("allow_missing", in.AllowMissing, false)
 	w.close()
 }

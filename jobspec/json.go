@@ -128,6 +128,10 @@ func (r *jsonReader) value(s *jsonScanner, path string, v reflect.Value) {
 		v = v.Elem()
 	}
 	custom := reflect.PointerTo(v.Type()).Implements(jsonUnmarshaler) || reflect.PointerTo(v.Type()).Implements(textUnmarshaler)
+	switch v.Addr().Interface().(type) {
+	case *sheaf.Input, *sheaf.Output, *sheaf.Split, *sheaf.Task: // their methods only note what [markStatedZeros] does
+		custom = false
+	}
 	switch {
 	case custom:
 		r.leaf(s, path, v)

@@ -62,16 +62,18 @@ func (n *numberLiteral) render() string {
 	return n.replacement
 }
 
-// warnChangedNumbers warns about numbers that are not passed on as written: 12e5 may be intended literally.
-func (d *decoder) warnChangedNumbers() {
+// reportChangedNumbers reports numbers that are not passed on as written: 12e5 may be intended literally, and 2024-03 surely is.
+func (d *decoder) reportChangedNumbers() {
 	for _, n := range d.numberLiterals {
-		if n.replacement != "" && !n.sensitive {
-			format := "number %s is passed on as %s"
-			if n.computed {
-				format = "%s has no quotes, so it is computed and passed on as %s"
-			}
-			d.warnings = append(d.warnings, d.diagnosticAt(n.rng, &sheaf.Error{Msg: fmt.Sprintf(format, n.source, shorten(n.replacement)),
-				Hint: fmt.Sprintf("write %s in quotes to keep it as it is", n.source)}))
+		hint := fmt.Sprintf("write %s in quotes to keep it as it is", n.source)
+		switch {
+		case n.replacement == "" || n.sensitive:
+		case n.computed:
+			d.report(n.rng, sheaf.Invalid.Errorf("%s has no quotes, so it would be computed and passed on as %s", n.source,
+				shorten(n.replacement)).WithHint(hint+", or with spaces to compute it"))
+		default:
+			d.warnings = append(d.warnings, d.diagnosticAt(n.rng,
+				&sheaf.Error{Msg: fmt.Sprintf("number %s is passed on as %s", n.source, shorten(n.replacement)), Hint: hint}))
 		}
 	}
 }

@@ -52,6 +52,6 @@ func (w *writer) output(out sheaf.Output) {
 	w.stringArg("path", out.Path, "")
 	w.stringArg("merge", out.Merge, sheaf.MergeUnion)
 	w.stringArg("on_conflict", out.OnConflict, sheaf.ConflictError)
-	w.intArg("header", out.Header, 0)
+	w.headerArg(out.Header, out.NoHeader)
 	w.close()
 }

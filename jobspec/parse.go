@@ -42,6 +42,9 @@ type Options struct {
 
 	// ForImage says that the caller will give the exec tasks an image, so that they must record a network that they state.
 	ForImage bool
+
+	// IsStored says that a lasting cluster will store the job, so that it must not contain sensitive values.
+	IsStored bool
 }
 
 // Parse parses a jobspec, HCL or JSON, sets the defaults and checks the job. A source that begins with '{' is JSON. The error has

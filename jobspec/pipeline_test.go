@@ -104,7 +104,7 @@ func TestShellValuesAreData(t *testing.T) {
 		`eval echo @`: false, `sh -c "echo $0 @"`: false, `declare -i x=@`: false, "sh <<E\n@\nE": false,
 		`echo $((@))`: false, `[[ @ -eq 1 ]]`: false, `a[@x]=1`: false,
 	} {
-		rewritten, _, problem := referencesToVariables(strings.ReplaceAll(sheaf.EscapeTemplate(script), "@", "${item.name}"))
+		rewritten, _, problem := referencesToVariables(strings.ReplaceAll(sheaf.EscapeTemplate(script), "@", "${item.name}"), true)
 		if (problem == nil) != accepted {
 			t.Errorf("%s: got error %v, want accepted = %t", script, problem, accepted)
 		}
@@ -126,7 +126,7 @@ func FuzzShell(f *testing.F) {
 		f.Add(script)
 	}
 	f.Fuzz(func(t *testing.T, template string) {
-		script, refs, problem := referencesToVariables(template)
+		script, refs, problem := referencesToVariables(template, true)
 		if problem != nil || len(refs) == 0 {
 			return
 		}

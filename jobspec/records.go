@@ -53,6 +53,8 @@ func (c *checker) records(s *sheaf.Split) {
 		set        bool
 	}{
 		{"partitions", "set max_bytes, the size of a piece", s.Partitions != 0},
+		{"group_by", "each file is cut by itself, so for files that belong together, such as paired reads, leave records out",
+			s.GroupBy != ""},
 		{"stable", "leave it out: pieces of a file that grows stay the same", s.Stable},
 		{"combine", "leave one of them out", s.Combine != nil},
 		{"each", "leave it out: each piece has a partition of its own", s.Each},
@@ -87,8 +89,17 @@ func (c *checker) stdin(j *sheaf.Job) {
 
 func (w *writer) records(s *sheaf.Split) {
 	w.stringArg("records", s.Records, "")
-	w.intArg("header", s.Header, 0)
+	w.headerArg(s.Header, s.NoHeader)
 	w.boolArg("stdin", s.Stdin, false)
 	w.stringArg("separator", s.Separator, "")
 	w.stringArg("quotes", s.Quotes, "")
+}
+
+// headerArg writes a 0 only if it was stated.
+func (w *writer) headerArg(lines int, isStatedZero bool) {
+	omitted := 0
+	if isStatedZero {
+		omitted = -1
+	}
+	w.intArg("header", lines, omitted)
 }

@@ -58,7 +58,7 @@ func (b *block) shellScript(j *sheaf.Job, e hclsyntax.Expression) {
 	if !ok {
 		return
 	}
-	script, refs, err := referencesToVariables(template)
+	script, refs, err := referencesToVariables(template, true)
 	if err != nil {
 		b.reportArg("shell", err.Msg, "", err.Hint)
 		return
@@ -170,11 +170,26 @@ func shellPrelude(j *sheaf.Job) string {
 	return prelude
 }
 
+// PassReferences rewrites the script in an argument of a task, so that it gets the values of its references through variables.
+func PassReferences(t *sheaf.Task, template string, isBash bool) (string, error) {
+	script, refs, problem := referencesToVariables(template, isBash)
+	if problem != nil {
+		return "", problem
+	}
+	if t.Env == nil {
+		t.Env = map[string]string{}
+	}
+	for i, ref := range refs {
+		t.Env[valueVariable(i)] = "${" + ref + "}"
+	}
+	return sheaf.EscapeTemplate(script), nil
+}
+
 func valueVariable(i int) string { return shellscript.ValuePrefix + strconv.Itoa(i+1) }
 
 // referencesToVariables replaces the run-time references of a script with variables, so that a value is one word and never code. It
 // returns the reference of each variable.
-func referencesToVariables(template string) (script string, refs []string, problem *sheaf.Error) {
+func referencesToVariables(template string, isBash bool) (script string, refs []string, problem *sheaf.Error) {
 	var uses []string
 	text, err := sheaf.Expand(template, func(name string) (string, bool) {
 		uses = append(uses, name)
@@ -197,7 +212,7 @@ func referencesToVariables(template string) (script string, refs []string, probl
 			parts = append(parts, shellscript.Part{Text: "${" + hclReference(uses[i]) + "}", ID: slices.Index(uses, uses[i]) + 1})
 		}
 	}
-	s, err := shellscript.Rewrite(parts, shellscript.Options{Bash: true, Prefix: shellscript.ValuePrefix})
+	s, err := shellscript.Rewrite(parts, shellscript.Options{Bash: isBash, Prefix: shellscript.ValuePrefix})
 	if err != nil {
 		return "", nil, withField("shell", err)
 	}

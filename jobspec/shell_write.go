@@ -75,7 +75,7 @@ func (s *shortForm) findScript(j *sheaf.Job) bool {
 	}
 	for _, pairs := range [][]string{slices.Concat(unquoted, inQuotes), inQuotes} {
 		s.script = strings.NewReplacer(pairs...).Replace(stored)
-		script, found, err := referencesToVariables(s.script)
+		script, found, err := referencesToVariables(s.script, true)
 		if err == nil && sheaf.EscapeTemplate(script) == stored && slices.Equal(found, refs) {
 			return true
 		}

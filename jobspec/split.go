@@ -95,7 +95,7 @@ func (w *writer) split(s *sheaf.Split) {
 	w.stringArg("group_by", s.GroupBy, "")
 	w.stringArg("group_rest", s.GroupRest, defaultGroupRest(s))
 	w.boolArg("allow_empty", s.AllowEmpty, false)
-	w.boolArg("skip_hidden", s.SkipHidden, false)
+	w.boolArg("skip_hidden", s.SkipHidden, s.TakesHidden)
 	w.boolArg("each", s.Each, false)
 	w.sweep(s.Sweep)
 	w.rows(s.Rows)

@@ -77,7 +77,7 @@ func runsProcesses(t *sheaf.Task) bool {
 
 func canAwait(t *sheaf.Task) bool { return runsProcesses(t) && t.Worker == nil }
 
-// traceArg reads the argument trace. Its default is left out, because older servers do not know it.
+// traceArg reads the argument trace. Its default is left out of the job.
 func (b *block) traceArg(t *sheaf.Task) {
 	traced := true
 	b.boolArg("trace", &traced)
@@ -192,7 +192,7 @@ func (w *writer) taskSettings(j *sheaf.Job, t, stated *sheaf.Task) {
 	w.stringArg("kill_signal", t.KillSignal, defaultKillSignal)
 	w.durationArg("kill_timeout", t.KillTimeout, defaultKillTimeout)
 	w.boolArg("checkpoint", t.Checkpoint, false)
-	w.boolArg("await_background", t.AwaitBackground, isShort && canAwait(t))
+	w.boolArg("await_background", t.AwaitBackground, isShort && canAwait(t) || t.KillsBackground)
 	w.boolArg("trace", t.IsTraced(), true)
 	network := sheaf.NetworkNone
 	if isShort && t.IsContainer() {

@@ -15,7 +15,7 @@ var (
 )
 
 // fixUnquotedString handles text without quotes that HCL reads as arithmetic. A date stays text. Other digits with hyphens or
-// slashes are computed, with a warning if the result is used as text.
+// slashes are computed, and are an error if the result is used as text.
 func (w numberLiteralWalker) fixUnquotedString(e *hclsyntax.BinaryOpExpr) {
 	if e.SrcRange.End.Byte-e.SrcRange.Start.Byte > maxJoinedDigits || e.SrcRange.End.Byte > len(w.src) || e.SrcRange.Empty() {
 		return

@@ -2,6 +2,7 @@ package jobspec
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -9,7 +10,7 @@ import (
 func TestUnquotedStringIsKeptOrReported(t *testing.T) {
 	for _, tt := range []struct {
 		written, want string
-		warns         bool
+		isRejected    bool
 	}{
 		{"2024-03-04", "2024-03-04", false}, {"2024-12-31", "2024-12-31", false},
 		{"2024-03", "2021", true}, {"1-20", "-19", true}, {"04-03-2024", "-2023", true}, {"8/4/2", "1", true}, {"555-1234", "-679", true},
@@ -28,10 +29,14 @@ func TestUnquotedStringIsKeptOrReported(t *testing.T) {
 			}
 			job, warnings, err := Eval(Source{Name: "j.hcl", Data: []byte(text)},
 				Options{VarFiles: []Source{{Name: "v", Data: []byte(source.file)}}})
-			if err != nil {
+			if tt.isRejected {
+				if err == nil || !strings.Contains(err.Error(), "passed on as "+tt.want) {
+					t.Errorf("%s in %s: got %v, want an error that shows %s", tt.written, origin, err, tt.want)
+				}
+			} else if err != nil {
 				t.Errorf("%s in %s: got %v, want a job", tt.written, origin, err)
-			} else if got := job.Task.Env["X"]; got != tt.want || len(warnings) > 0 != tt.warns {
-				t.Errorf("%s in %s: got %s and %v, want %s and a warning %t", tt.written, origin, got, warnings, tt.want, tt.warns)
+			} else if got := job.Task.Env["X"]; got != tt.want || len(warnings) > 0 {
+				t.Errorf("%s in %s: got %s and %v, want %s and no warning", tt.written, origin, got, warnings, tt.want)
 			}
 		}
 	}

@@ -68,6 +68,9 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 			}
 			v.value = v.value.Mark(sensitiveMark{})
 		}
+		if v.mayBeCode() {
+			v.value = v.value.Mark(codeMark(name))
+		}
 		values[name] = v.value
 	}
 	ctx := &hcl.EvalContext{Functions: functions, Variables: map[string]cty.Value{"var": cty.ObjectVal(values)}}
@@ -230,4 +233,40 @@ func (d *decoder) declaredNames(root string) string {
 		return "no " + root + " is declared"
 	}
 	return "declared: " + root + "." + strings.Join(names, ", "+root+".")
+}
+
+// mayBeCode reports whether the value comes from outside the jobspec, and has characters that end a word or begin code in a shell.
+func (v *variable) mayBeCode() (found bool) {
+	value, _ := v.value.UnmarkDeep()
+	if v.defaultValue != cty.NilVal {
+		if stated, _ := v.defaultValue.UnmarkDeep(); stated.RawEquals(value) {
+			return false
+		}
+	}
+	isCode := func(x cty.Value) bool {
+		return x.Type() == cty.String && x.IsKnown() && !x.IsNull() && strings.ContainsAny(x.AsString(), "'\"\\\n;&|<>()#$`")
+	}
+	for path, x := range cty.DeepValues(value) {
+		if len(path) > 0 {
+			key, isKey := path[len(path)-1].(cty.IndexStep)
+			name, isName := path[len(path)-1].(cty.GetAttrStep)
+			found = found || isKey && isCode(key.Key) || isName && isCode(cty.StringVal(name.Name))
+		}
+		found = found || isCode(x)
+	}
+	return found
+}
+
+// rejectSensitive reports the first value of a sensitive variable in a job that a cluster will store.
+func (d *decoder) rejectSensitive() {
+	for _, path := range slices.Sorted(maps.Keys(d.sensitivePaths)) {
+		if top, _, _ := strings.Cut(path, "."); d.isStored && top != "variable" && top != "local" && top != "locals" {
+			rng, _ := d.locate(path)
+			d.diags = append(d.diags, d.diagnosticAt(rng,
+				sheaf.Invalid.New(path+" has a sensitive value, and every reader of jobs would see it").
+					WithField(path).
+					WithHint(`store it with agent secret put NAME, and add secret "NAME" { env = "VARIABLE" } to the task`)))
+			return
+		}
+	}
 }

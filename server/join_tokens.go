@@ -69,6 +69,6 @@ func (s *Server) ServeTransient(ctx context.Context, conn net.Conn) { s.gateway.
 func (s *Server) newGateway() *gateway.Gateway {
 	return gateway.New(gateway.Config{
 		Region: s.config.Region, Dialer: s.config.Dialer, Snapshot: s.store.Snapshot, Leader: s.node.Leader, Servers: s.service,
-		Relays: s.relays(), Dial: s.nodes.Conn, Audit: s.config.AuditJoin, Logger: s.config.Logger,
+		Relays: s.relays(), Dial: s.nodes.Conn, Audit: s.config.AuditJoin, ACL: s.config.ACL, Logger: s.config.Logger,
 	})
 }

@@ -235,3 +235,18 @@ func (s *Server) levelError(feature string, required uint32) error {
 	}
 	return e
 }
+
+// ReachesLevel reports whether the log is at a level. The leader raises it first, if it can.
+func (s *Server) ReachesLevel(ctx context.Context, required uint32) bool {
+	if t := s.term.Load(); t != nil {
+		return t.ReachesLevel(ctx, required)
+	}
+	return s.Snapshot().Level() >= required
+}
+
+// HasRegionBelow reports whether one of a job's regions is known not to support a level.
+func (s *Server) HasRegionBelow(job *sheaf.Job, required uint32) bool {
+	t := s.term.Load()
+	return t != nil && job.Multiregion != nil &&
+		slices.ContainsFunc(job.Multiregion.Regions, func(r sheaf.RegionCount) bool { return t.Hub.IsRegionBelow(r.Name, required) })
+}

@@ -40,6 +40,9 @@ func computeProgress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progres
 	if m.Running.Len() == 0 && m.Rate == 0 && len(p.Waiting) > 0 && !isOnlyQueued {
 		p.Stuck = p.Waiting[0]
 	}
+	if reason := t.Tracker.Background(r.ID); reason != "" {
+		p.Waiting = slices.Insert(p.Waiting, 0, reason)
+	}
 	for _, x := range m.Slowest {
 		if r.Partitions == nil || x.Partition >= r.Partitions.Len() {
 			continue
@@ -113,6 +116,9 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 	if t := s.term.Load(); t != nil {
 		var waits []string
 		e.Placement, waits = t.Evaluator.Explain(snap, r)
+		if reason := t.Tracker.Background(id); reason != "" && !r.Status.Terminal() {
+			e.Summary = append(e.Summary, "waiting "+reason)
+		}
 		e.Summary = append(e.Summary, waits...)
 		if started, won := t.Tracker.Backups(id); partition < 0 && started > 0 {
 			e.Summary = append(e.Summary, fmt.Sprintf("%d backups were started for slow partitions, and %d of them finished first",

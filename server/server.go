@@ -92,6 +92,8 @@ type Retention struct {
 	// MinAge is how long every run is kept, whatever their number (1 minute), so that its submitter can read the
 	// result.
 	MinAge time.Duration
+
+	isAgeStated bool
 }
 
 // Defaults of Retention.
@@ -140,6 +142,7 @@ func New(c Config) (*Server, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	r, h := &c.Retention, &c.Heartbeat
+	r.isAgeStated = r.Age != 0
 	r.Runs, r.Age, r.MinAge = cmp.Or(r.Runs, defaultMaxRuns), cmp.Or(r.Age, defaultMaxAge), cmp.Or(r.MinAge, defaultMinAge)
 	h.Lease, h.Grace, h.Outputs = cmp.Or(h.Lease, liveness.Lease), cmp.Or(h.Grace, liveness.Grace), cmp.Or(h.Outputs, defaultOutputsGrace)
 	if err := c.Check(); err != nil {
@@ -267,13 +270,14 @@ func (s *Server) announceCluster(id string) {
 
 // runTerm does the work of a term.
 func (s *Server) runTerm(ctx context.Context, number uint64) error {
-	c := &s.config
+	c, restored := &s.config, s.restored.Load()
 	t := leader.New(leader.Config{
 		Number: number, Region: c.Region, Log: attributedLog{s.node, s.requesters}, Store: s.store, Gossip: c.Gossip, Logger: c.Logger,
 		Anchor: &s.anchor, Federation: s.regions.peers, NewClusterID: consensus.NewID, Node: s.Node, Post: s.postNotification,
-		Retention: retention.Policy{MaxRuns: c.Retention.Runs, MaxAge: c.Retention.Age, MinAge: c.Retention.MinAge},
-		Lease:     c.Heartbeat.Lease, Grace: c.Heartbeat.Grace, OutputsGrace: c.Heartbeat.Outputs,
-		SupportedLevel: s.supportedLevel, LevelError: s.levelError, PeerClocks: s.peerClocks, Restored: s.restored.Swap(false),
+		Retention: retention.Policy{MaxRuns: c.Retention.Runs, MaxAge: c.Retention.Age, MinAge: c.Retention.MinAge,
+			IsAgeStated: c.Retention.isAgeStated},
+		Lease: c.Heartbeat.Lease, Grace: c.Heartbeat.Grace, OutputsGrace: c.Heartbeat.Outputs,
+		SupportedLevel: s.supportedLevel, LevelError: s.levelError, PeerClocks: s.peerClocks, Restored: restored,
 		ReuseNodes: s.reuseNodes, Admission: s.regions.admission, CheckPeerLevels: s.checkPeerLevels,
 	})
 	ctx, cancel := context.WithCancel(ctx)
@@ -285,6 +289,7 @@ func (s *Server) runTerm(ctx context.Context, number uint64) error {
 		wg.Wait()
 	}()
 	return t.Run(ctx, func() {
+		s.restored.CompareAndSwap(restored, false) // a term that fails earlier leaves it to the next
 		s.term.Store(t)
 		s.node.NotifyChanged()
 		wg.Go(func() { s.replicateACLs(ctx, t) })

@@ -34,7 +34,9 @@ type Entry struct {
 	Path  string // bytes, "/"-separated; the lister decides what it is relative to
 	Input int32  // index in Job.Inputs; -1 for a directory above several inputs
 	Kind  EntryKind
-	Exec  bool // an executable file, if the source fetches its files and knows
+	// MayBeDir means that an EntryEscape is not known to lead to a file.
+	MayBeDir bool
+	Exec     bool // an executable file, if the source fetches its files and knows
 	// Archived marks a file in an archive storage class. It can be read only while a restored copy exists.
 	Archived bool
 	Size     int64  // bytes; files only

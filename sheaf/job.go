@@ -47,6 +47,8 @@ type Job struct {
 	Notify []Notify `json:"notify,omitempty"` // receivers of the events of its runs
 	// OnRequest makes it a standing job without a schedule or trigger: only requests start its runs.
 	OnRequest bool `json:"on_request,omitempty"`
+	// Administrator means that a management token has submitted it. Servers with ACLs set it.
+	Administrator bool `json:"administrator,omitempty"`
 }
 
 // Splits reports whether the partitions come from a listing of the inputs. This is the case with a split, and with
@@ -100,6 +102,12 @@ type Input struct {
 	Upload bool `json:"upload,omitempty"`
 	// Latest means that jobs publish to Source, and that the files are those of the result which its latest.json names.
 	Latest bool `json:"latest,omitempty"`
+	// NotLatest stands for a stated latest = false: all files are read, even if there is a latest.json.
+	NotLatest bool `json:"-"`
+	// ByContent identifies local files by their content, so that the copies of several regions are equal only if that is. Servers set it.
+	ByContent bool `json:"by_content,omitempty"`
+	// AllowEmpty accepts a prefix of a bucket that has no objects.
+	AllowEmpty bool `json:"allow_empty,omitempty"`
 	// AllowMissing accepts such a result although it lacks the outputs of failed partitions.
 	AllowMissing bool `json:"allow_missing,omitempty"`
 	// Result identifies that result, so that all nodes of a run read the same. Servers set it in the job that they send to nodes. In
@@ -120,6 +128,8 @@ type Output struct {
 	Merge      string `json:"merge"`            // MergeUnion, MergeConcat or MergeNone
 	OnConflict string `json:"on_conflict"`      // ConflictError, ConflictRename or ConflictLast
 	Header     int    `json:"header,omitempty"` // with MergeConcat: lines that every file begins with, and the joined file once
+	// NoHeader stands for a stated header = 0: the parts are joined as they are, even if all begin with the same line.
+	NoHeader bool `json:"-"`
 }
 
 // WorkingDir is the path of an output that collects the files that a task leaves in its working directory.

@@ -60,7 +60,7 @@ func (j *Job) ShareOf(region string, partitions int) *Job {
 		share.Count = partitions
 	}
 	share.After, share.Reduce, share.Publish, share.Multiregion, share.Periodic, share.Trigger = nil, nil, nil, nil, nil, nil
-	share.OnRequest = false
+	share.OnRequest, share.Administrator = false, false // regions trust no tokens of each other
 	share.Keep, share.Notify = 0, nil
 	share.Retry.Attempts = 1
 	share.Failure = Failure{Tolerate: Threshold{Percent: 100}, KeepOutput: j.Failure.KeepOutput}

@@ -104,3 +104,23 @@ func (p *Params) Date() (date string) {
 	}
 	return date
 }
+
+// Submission is when a run of a job was submitted, and with which values. Those may be nil.
+type Submission struct {
+	Params *Params
+	Time   time.Time
+}
+
+// maxZoneOffset is how far the date of a time zone is ahead of that of UTC at most.
+const maxZoneOffset = 14 * time.Hour
+
+// HasLaterDate reports whether a run is for a later date than another one of its job, and so is the newer one, whichever was submitted
+// last. A date that was in the future does not count: one typing error would hold back all runs until then.
+func (s Submission) HasLaterDate(other Submission) bool {
+	if s.Params == nil || other.Params == nil {
+		return false
+	}
+	date, otherDate := s.Params.Date(), other.Params.Date()
+	today := s.Time.UTC().Add(maxZoneOffset).Format(time.DateOnly)
+	return otherDate != "" && date > otherDate && date[:len(time.DateOnly)] <= today
+}

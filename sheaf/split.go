@@ -11,11 +11,14 @@ type Split struct {
 	Partitions int    `json:"partitions,omitempty"`  // this many, of nearly equal bytes
 	Stable     bool   `json:"stable,omitempty"`      // batches hardly change when files come and go
 	GroupBy    string `json:"group_by,omitempty"`    // RE2; with Rows or Sweep, the name of a column
-	GroupRest  string `json:"group_rest,omitempty"`  // GroupRestError, GroupRestKeep or GroupRestDrop: paths without a group
+	GroupRest  string `json:"group_rest,omitempty"`  // GroupRestError, GroupRestKeep or GroupRestDrop: paths without a group or partner
 	AllowEmpty bool   `json:"allow_empty,omitempty"` // succeed if nothing matches
 	SkipHidden bool   `json:"skip_hidden,omitempty"` // a ** in Glob matches no name with a leading dot
-	// SkipDotfiles keeps all wildcards from matching the leading dot of a name, as in a shell.
+	// SkipDotfiles keeps all wildcards from matching the leading dot of a name, as in a shell. Servers set it, unless skip_hidden is false.
 	SkipDotfiles bool `json:"skip_dotfiles,omitempty"`
+	// TakesHidden and NoHeader stand for a stated skip_hidden = false and header = 0.
+	TakesHidden bool `json:"-"`
+	NoHeader    bool `json:"-"`
 
 	Combine *Combine `json:"combine,omitempty"` // replaces Glob and BasePath
 

@@ -18,3 +18,6 @@ const (
 	// MsgStillOpen ends the failure of a worker that has not closed an output file. A feed reports it with a code.
 	MsgStillOpen = " at the worker's reply: close it first"
 )
+
+// MsgBackground begins the reason of a run with a task that waits for a background process.
+const MsgBackground = "after the end of its command, "

@@ -1,6 +1,10 @@
 package sheaf
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // Task is the program that runs for each partition.
 type Task struct {
@@ -25,8 +29,12 @@ type Task struct {
 	Worker    *Worker    `json:"worker,omitempty"`
 	Setup     *Setup     `json:"setup,omitempty"`
 
-	// AwaitBackground delays the end of the task until its background processes have exited. Otherwise they are killed.
+	// AwaitBackground delays the end of the task until its background processes have exited.
 	AwaitBackground bool `json:"await_background,omitempty"`
+	// KillsBackground stands for a stated await_background = false: they are killed when the program exits.
+	KillsBackground bool `json:"-"`
+	// AwaitBriefly waits a minute for them, and then fails the task. Servers set it if await_background is not stated.
+	AwaitBriefly bool `json:"await_briefly,omitempty"`
 	// Trace, if false, turns off the tracing of the files that an exec task of a job with reuse uses.
 	Trace *bool `json:"trace,omitempty"`
 }
@@ -127,3 +135,25 @@ const (
 	ConfigNumber  ConfigKind = "number"
 	ConfigBool    ConfigKind = "bool"
 )
+
+// Texts returns the strings of a task's config and env.
+func (t *Task) Texts() []string {
+	strs := slices.Collect(maps.Values(t.Env))
+	var add func(v any)
+	add = func(v any) {
+		switch v := v.(type) {
+		case string:
+			strs = append(strs, v)
+		case []any:
+			for _, x := range v {
+				add(x)
+			}
+		case map[string]any:
+			for _, x := range v {
+				add(x)
+			}
+		}
+	}
+	add(t.Config)
+	return strs
+}

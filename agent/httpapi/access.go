@@ -67,6 +67,7 @@ func (a *API) authorize(e endpoint) func(huma.Context, func(huma.Context)) {
 				writeProblem(w, a.log, err)
 				return
 			}
+			hideQueries(ctx, !who.acl.IsManagement())
 			defer a.recheck(ctx, secret, who, cancel)()
 		}
 		next(huma.WithContext(hc, context.WithValue(ctx, accessKey{},
@@ -177,6 +178,7 @@ func (a *API) findRun(ctx context.Context, s *state.Snapshot, namespace, ref str
 		return nil, err
 	}
 	auditEntryFrom(ctx).setObject("run", string(r.ID), r.Job.Namespace)
+	limitToNamespace(ctx, r.Job.Namespace)
 	if err := checkNamespace(ctx, r.Job.Namespace); err != nil {
 		return nil, err
 	}

@@ -101,7 +101,12 @@ func New(conf Config) *API {
 	for _, e := range endpoints {
 		// Reflecting on the types of all endpoints would take a fifth of an agent's start, so each waits for its first request.
 		bound := sync.OnceValue(func() http.Handler { return a.bind(parameterSchemas{newSchemas()}, e).Adapter() })
-		a.mux.HandleFunc(e.method+" "+e.path, func(w http.ResponseWriter, r *http.Request) { bound().ServeHTTP(w, r) })
+		a.mux.HandleFunc(e.method+" "+e.path, func(w http.ResponseWriter, r *http.Request) {
+			if a.ACL && e.capability == ReadJobs {
+				w, r = withQueryFilter(w, r)
+			}
+			bound().ServeHTTP(w, r)
+		})
 	}
 	a.document = sync.OnceValue(a.buildDocument)
 	a.mux.Handle("GET "+ui.Root, ui.Handler())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/standing/periodic"
@@ -40,6 +41,11 @@ func (a *API) fillNow(job *sheaf.Job) (*sheaf.Job, error) {
 // so that a repeated request yields the same run.
 func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, opts server.SubmitOptions) (server.RunResult, error) {
 	start := time.UnixMilli(a.Server.AccessMs())
+	if snap := a.Server.Snapshot(); snap.Run(id) == nil {
+		if err := snap.CheckNewestRuns(job); err != nil {
+			return server.RunResult{}, err
+		}
+	}
 	job = a.Server.Snapshot().PinInherited(job, id)
 	for {
 		fillTime := start
@@ -58,5 +64,23 @@ func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, 
 		if r == nil || r.Job.ScheduledAt == nil || r.Job.ScheduledAt.Equal(*run.ScheduledAt) {
 			return got, err
 		} // the same request created the run in the meantime
+	}
+}
+
+// applyDefaults sets what the servers decide at submission. Below the level of those defaults, a stated false or 0 is what a job gets
+// anyway. id names the run, or is "": a repeated request must yield the job of its first.
+func (a *API) applyDefaults(ctx context.Context, job *sheaf.Job, id sheaf.RunID) {
+	hasLevel := a.Server.ReachesLevel(ctx, level.Defaults)
+	hasDefaults := hasLevel && !a.Server.HasRegionBelow(job, level.Defaults)
+	if r := a.Server.Snapshot().Run(id); r != nil {
+		required, _ := level.ForJob(r.Job)
+		hasLevel, hasDefaults = required >= level.Defaults, required >= level.Defaults
+	}
+	job.Administrator = hasDefaults && a.ACL && aclFrom(ctx).IsManagement() && accessFrom(ctx).region == ""
+	if hasDefaults {
+		jobspec.SubmissionDefaults(job)
+	}
+	for _, isStated := range job.StatedZeros() {
+		*isStated = *isStated && hasLevel
 	}
 }

@@ -57,8 +57,9 @@ type InNamespace struct {
 	Namespace string `query:"namespace" maxLength:"64" doc:"namespace of a job that names none, or the default one"`
 }
 
-// readJob parses a job's JSON form, which is required, and checks the caller's permission in the job's namespace.
-func (a *API) readJob(ctx context.Context, raw json.RawMessage, in InNamespace) (*sheaf.Job, error) {
+// readJob parses a job's JSON form, which is required, and checks the caller's permission in the job's namespace. id names its run,
+// or is "".
+func (a *API) readJob(ctx context.Context, raw json.RawMessage, in InNamespace, id sheaf.RunID) (*sheaf.Job, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil, sheaf.Invalid.New("the request has no job").WithField("job").
 			WithHint(`send {"job": {…}} with a job in the format that POST /v1/jobs/parse returns`)
@@ -75,14 +76,18 @@ func (a *API) readJob(ctx context.Context, raw json.RawMessage, in InNamespace) 
 	if in.Namespace != "" && in.Namespace != state.AllNamespaces && job.Namespace == sheaf.DefaultNamespace {
 		job.Namespace = in.Namespace
 	}
-	return job, a.checkJobNamespace(ctx, job)
+	if err := a.checkJobNamespace(ctx, job); err != nil {
+		return nil, err
+	}
+	a.applyDefaults(ctx, job, id)
+	return job, nil
 }
 
 func (a *API) submit(ctx context.Context, in *struct {
 	InNamespace
 	Body submitBody
 }) (*Body[api.SubmitReply], error) {
-	job, err := a.readJob(ctx, in.Body.Job, in.InNamespace)
+	job, err := a.readJob(ctx, in.Body.Job, in.InNamespace, in.Body.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +141,7 @@ func (a *API) plan(ctx context.Context, in *struct {
 	InNamespace
 	Body json.RawMessage
 }) (*Body[api.PlanReply], error) {
-	job, err := a.readJob(ctx, in.Body, in.InNamespace)
+	job, err := a.readJob(ctx, in.Body, in.InNamespace, "")
 	if err != nil {
 		return nil, err
 	}
@@ -182,9 +187,7 @@ func (a *API) planLocal(job *sheaf.Job) (api.PlanReply, error) {
 func (a *API) planPlacement(job *sheaf.Job, reads []sheaf.RunID) api.PlanReply {
 	got := a.Server.DryRun(*job)
 	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Slots(*job), Reads: reads,
-		Warnings: missingMounts(job, a.Server.Snapshot())}
-	out.Warnings = append(out.Warnings, missingAttributes(job, a.Server.Snapshot())...)
-	out.Warnings = append(out.Warnings, unsharedInputs(job, a.Server.Snapshot())...)
+		Warnings: missingAttributes(job, a.Server.Snapshot())}
 	out.Warnings = append(out.Warnings, a.Server.InputWarnings(a.Server.Snapshot(), reads, true)...)
 	spare, _ := a.Server.Snapshot().Quota(job.Namespace).Limit.Spare(nil, state.Reservation(job.Task.Resources))
 	out.Slots = min(out.Slots, spare)

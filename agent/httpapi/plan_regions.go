@@ -41,7 +41,7 @@ func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanRe
 	if !m.HasShares() && job.Split == nil {
 		estimateShares(regions, job.Count)
 	}
-	out := api.PlanReply{Regions: regions, Reads: reads, Warnings: missingMounts(job, a.Server.Snapshot())}
+	out := api.PlanReply{Regions: regions, Reads: reads}
 	for _, r := range regions {
 		if r.Problem == "" {
 			out.Eligible += r.Eligible

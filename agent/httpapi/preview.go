@@ -33,7 +33,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if err := sheaf.DecodeStrict(in.RawBody, &req); err != nil {
 		return err
 	}
-	parsed, err := a.readJob(r.Context(), req.Job, in.InNamespace)
+	parsed, err := a.readJob(r.Context(), req.Job, in.InNamespace, "")
 	if err != nil {
 		return err
 	}

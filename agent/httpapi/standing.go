@@ -81,6 +81,7 @@ func (a *API) getStanding(ctx context.Context, in *struct {
 		return nil, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, in.Name).WithField("name").
 			WithHint("`agent standing list` lists them")
 	}
+	limitToNamespace(ctx, namespace)
 	detail := server.OpenSlices
 	if in.All {
 		detail = server.AllSlices
@@ -126,7 +127,6 @@ func (a *API) checkStanding(ctx context.Context, in *struct {
 			return nil, err
 		}
 		earlier = append(earlier, job)
-		reply.Warnings = append(reply.Warnings, unsharedInputs(job.Sample(sheaf.StartTime{}), a.Server.Snapshot())...)
 	}
 	return &Body[api.StandingCheckReply]{Body: reply}, nil
 }
@@ -138,7 +138,7 @@ type checkStandingBody struct {
 
 // readStanding is like readJob for a job that is to be stored.
 func (a *API) readStanding(ctx context.Context, raw json.RawMessage, in InNamespace) (*sheaf.Job, error) {
-	job, err := a.readJob(ctx, raw, in)
+	job, err := a.readJob(ctx, raw, in, "")
 	if err != nil {
 		return nil, err
 	}

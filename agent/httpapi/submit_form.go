@@ -91,7 +91,7 @@ func (f *jobForm) complete(ctx context.Context, job *sheaf.Job) error {
 	if f.files[table] == nil {
 		return sheaf.Invalid.Errorf("the table %q is not in the request", table).WithField("split.rows").WithHint("send it as a file")
 	}
-	options := rows.Options{Settings: dialect.Settings{Separator: job.Split.Separator, Quotes: job.Split.Quotes}, KeepBlank: true}
+	options := rows.Options{Settings: dialect.Settings{Separator: job.Split.Separator, Quotes: job.Split.Quotes}}
 	t, err := rows.Read(ctx, job.Split.Rows.File, bytes.NewReader(f.files[table]), options)
 	if err != nil {
 		return err

@@ -49,7 +49,7 @@ type collection struct {
 	bytes       int64 // of its files
 	digest      [sha256.Size]byte
 	hasFiles    bool   // its outputs have any
-	onlyLinks   bool   // all that the task has left are links to its inputs
+	isClean     bool   // a shell has left nothing in its working directory
 	wroteInputs bool   // it wrote files to its inputs, which are not kept
 	note        []byte // for its stderr
 	killWorker  bool   // its worker still has a file open
@@ -88,7 +88,13 @@ func (c *collector) collect(x *execution.Execution) {
 
 // run runs off the loop.
 func (c *collector) run(ctx context.Context, work *collection) (failure *collectError) {
-	if work.wanted { // before anything else reads them, and takes the error
+	if work.space != nil && work.exited && work.job.Task.IsShell() {
+		var err error
+		if work.isClean, err = work.space.TakeDirs(work.job, work.files); err != nil && work.wanted {
+			failure = &collectError{sheaf.FailOutput, withHint(err)}
+		}
+	}
+	if work.wanted && failure == nil { // before anything else reads them, and takes the error
 		if err := work.syncOutputs(c.spaces); err != nil {
 			failure = &collectError{sheaf.FailOutput, err.Error()}
 		}
@@ -151,8 +157,8 @@ func (c *collector) finish(x *execution.Execution, work *collection, failure *co
 	if work.wanted && x.Stop != execution.StopKilled {
 		c.deliverer.count(x, work)
 	}
-	if work.job.Task.IsShell() && !work.inWorker { // the driver has seen the links, or has taken the directory for an output
-		t.leftovers = !work.onlyLinks && (t.leftovers || sandbox.NeedsShellDir(work.job))
+	if work.job.Task.IsShell() && !work.inWorker { // the driver has seen its inputs, or has taken the directory for an output
+		t.leftovers = !work.isClean
 	}
 	t.wroteInputs, t.hasFiles = work.wroteInputs, work.hasFiles
 	c.loop.Core.Collected(x, work.digest)
@@ -165,13 +171,6 @@ func (c *collection) gather(ctx context.Context) *collectError {
 			return failure
 		}
 	}
-	if c.exited && c.job.Task.IsShell() {
-		var err error
-		c.onlyLinks, err = c.space.DropLinks(c.job, c.files)
-		if err != nil && c.wanted {
-			return &collectError{sheaf.FailOutput, withHint(err)}
-		}
-	}
 	if !c.wanted {
 		return nil
 	}
@@ -180,7 +179,7 @@ func (c *collection) gather(ctx context.Context) *collectError {
 	if c.wroteInputs && slices.ContainsFunc(c.job.Inputs, isDownloaded) {
 		c.note = append(c.note, discardedNote...)
 	}
-	return failure
+	return cmp.Or(failure, c.checkResultKept())
 }
 
 // discardedNote is for a task that has written beside a downloaded file.

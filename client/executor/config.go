@@ -75,6 +75,8 @@ type Config struct {
 
 // Isolation describes how the driver exec isolates its programs.
 type Isolation struct {
+	SparesAdministrators bool     // their tasks are not isolated
+	ClosedDirs           []string // in which isolated tasks can neither list nor create files
 	// Enabled means that of the client's directory, programs see only their mounts and their working directory.
 	Enabled bool
 	Users   *users.Table // nil if programs run as the client's user

@@ -98,7 +98,7 @@ func New(config Config) *Executor {
 	e.logs = &taskLogs{loop: l, link: link, stopsOnFullDisk: cfg.Link.StopsOnFullDisk}
 	e.exits = &exitHandler{cfg: cfg, loop: l, link: link, logs: e.logs}
 	e.workers = &workerPool{cfg: cfg, loop: l, link: link, logs: e.logs, exits: e.exits, processes: map[string]*workerProcess{}}
-	e.runs = &runTable{cfg: cfg, core: core, drivers: e.drivers, onRerun: e.workers.retire}
+	e.runs = &runTable{cfg: cfg, core: core, drivers: e.drivers}
 	e.shards = newShardFetcher(l, link)
 	e.builder = newBuilder(cfg, l)
 	e.preparer = &preparer{cfg: cfg, loop: l, link: link, drivers: e.drivers, builder: e.builder, active: map[*activePreparation]struct{}{}}

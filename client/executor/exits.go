@@ -77,6 +77,10 @@ func describeFailure(x *execution.Execution) {
 		if hitReadOnlyRoot(x, text.Stderr) {
 			text.Message += readOnlyHint(&runState(x.Run).job.Task)
 		}
+		if dirs := runState(x.Run).closedDirs; len(dirs) > 0 && strings.Contains(strings.ToLower(text.Stderr), syscall.EACCES.Error()) {
+			text.Message += "; this node hides its files, so tasks can neither list nor create files in " + strings.Join(dirs, ", ") +
+				": use $TMPDIR or an existing subdirectory"
+		}
 		text.Message = execution.Clip(text.Message, execution.MaxMessage)
 	}
 }

@@ -20,7 +20,7 @@ func (m *masks) apply(set *secret.Set, piece logPiece) []byte {
 		masker = &m.stderr
 	}
 	if *masker == nil {
-		*masker = set.Masker()
+		*masker = set.Masker(piece.stderr)
 	}
 	return (*masker).Write(piece.data)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers"
+	"github.com/sheaf-run/agent/drivers/background"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -78,6 +79,9 @@ func (l *taskLogs) handle(m *driverpb.Log) {
 		return
 	}
 	piece := logPiece{stderr: m.GetStderr(), data: m.GetData()}
+	if process := background.FindNotice(piece.data); piece.stderr && process != "" {
+		ensureTask(x).background = runState(x.Run).secrets.set.Mask(process)
+	}
 	if canMask(x) {
 		l.write(x, piece)
 	} else {

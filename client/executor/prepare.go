@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -14,10 +15,12 @@ import (
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/client/setup"
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/shareddir"
+	"github.com/sheaf-run/agent/jobspec/fixedpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -76,7 +79,7 @@ func (p *preparer) prepare(r *execution.Run) {
 		p.waiting = append(p.waiting, r)
 		return
 	}
-	if err := d.checkWorkers(); err != nil {
+	if err := cmp.Or(d.checkWorkers(), d.checkMounts()); err != nil {
 		p.finish(r, nil, err)
 		return
 	}
@@ -109,6 +112,16 @@ func (p *preparer) prepare(r *execution.Run) {
 	})
 }
 
+// checkMounts rejects an ops run that uses paths which do not exist here. The scheduler keeps other such runs away.
+func (d *runData) checkMounts() error {
+	if d.job.Type == sheaf.JobOps && d.driver.HostPaths {
+		if reason := fixedpath.Obstacle(d.job); reason != "" {
+			return sheaf.Invalid.New("this node " + reason)
+		}
+	}
+	return nil
+}
+
 // cancelFinished stops preparing runs that have ended.
 func (p *preparer) cancelFinished() {
 	for call := range p.active {
@@ -134,6 +147,11 @@ func (p *preparer) gather(ctx context.Context, r *execution.Run, d *runData) (a 
 	}
 	if err := checkSharedDirs(d, p.cfg.Node.NodeName); err != nil {
 		return a, err
+	}
+	if !d.job.Splits() && !d.reduce { // otherwise the split has checked them
+		if err := source.CheckInputs(ctx, d.job, sources); err != nil {
+			return a, sheaf.Invalid.New(withHint(err)) // no attempt could do better
+		}
 	}
 	job, err := results.WithTaskFiles(ctx, d.job, sources)
 	if err != nil {

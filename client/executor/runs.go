@@ -29,8 +29,6 @@ type runTable struct {
 	cfg     *Config
 	core    *execution.Core
 	drivers *driverpool.Pool
-	// onRerun is called for a run that must not use the workers of its job's earlier runs.
-	onRerun func(*sheaf.Job)
 }
 
 // ensure returns a run. If it is unknown, it is added without a spec, for its stored results.
@@ -67,6 +65,9 @@ func (t *runTable) add(spec *wire.RunSpec) (*execution.Run, error) {
 	if err := json.Unmarshal(spec.GetJobJson(), job); err != nil {
 		return nil, fmt.Errorf("read the job of run %s: %w", id, err)
 	}
+	if spec.GetLevel() < level.Defaults { // such a log cannot record the remedies
+		job.WaiveChecks()
+	}
 	t.resolveCores(job)
 	r, err := t.ensure(id)
 	if err != nil {
@@ -75,9 +76,6 @@ func (t *runTable) add(spec *wire.RunSpec) (*execution.Run, error) {
 	d := runState(r)
 	if d.spec.GetGeneration() != spec.GetGeneration() {
 		d.workers.failedStarts, d.workers.startErr = 0, nil
-	}
-	if known == nil && (spec.GetRerun() || spec.GetShare()) { // only the home of a share knows of -rerun
-		t.onRerun(job)
 	}
 	d.specSaved, d.poolKey = false, sandbox.PoolKey(job)
 	t.compile(d, spec, job, int(spec.GetPartitions()))
@@ -133,11 +131,16 @@ func (t *runTable) resolveCores(job *sheaf.Job) {
 func (t *runTable) compile(d *runData, spec *wire.RunSpec, job *sheaf.Job, partitions int) {
 	d.spec, d.job, d.driver = spec, job, t.drivers.Get(job.Task.Driver)
 	d.limits = t.limits(d)
-	d.task, d.taskErr = sandbox.Compile(sheaf.RunID(spec.GetRun()), job, partitions, t.cfg.Node)
+	node := t.cfg.Node
+	node.IsPod = t.cfg.Spaces != nil && t.cfg.Spaces.WorkerDirs != nil
+	d.task, d.taskErr = sandbox.Compile(sheaf.RunID(spec.GetRun()), job, partitions, node)
 	if d.driver == nil {
 		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)
 	}
 	d.isolated = t.cfg.Isolation.Enabled && job.Task.Driver == "exec"
+	if i := t.cfg.Isolation; d.isolated && (!i.SparesAdministrators || !job.Administrator) {
+		d.closedDirs = i.ClosedDirs
+	}
 	if d.isolated && t.cfg.Isolation.Users != nil && d.taskErr == nil {
 		d.user, d.taskErr = t.cfg.Isolation.Users.ID(job.Namespace) // only the first run of a namespace waits for the disk
 	}
@@ -166,7 +169,7 @@ func (d *runData) coreSpec() execution.Spec {
 		Measured:   d.limits.measured,
 		Weight:     weightFloor + priority,
 		Timeout:    time.Duration(job.Task.Timeout),
-		WorkerKey:  sandbox.WorkerKey(job),
+		WorkerKey:  sandbox.WorkerKey(sheaf.RunID(spec.GetRun()), job),
 		DeviceRule: level.DeviceRule(spec.GetLevel(), level.Newest),
 		Workspace:  job.Task.Workspace != nil,
 		Checkpoint: job.Task.Checkpoint,
@@ -175,7 +178,7 @@ func (d *runData) coreSpec() execution.Spec {
 	s.Slots = sheaf.RefersTo(&job.Task, workdir.SlotReference)
 	s.SameProgram = job.Meta[localexec.SameProgramMeta] != ""
 	hasFiles := len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task)
-	s.Stages = hasFiles || s.Checkpoint || job.Task.HasWritableRoot() || job.Task.IsShellInImage()
+	s.Stages = hasFiles || s.Checkpoint || job.Task.HasWritableRoot() || job.Task.IsShellInImage() || d.task.RecordsFailures()
 	s.SyncsOut = job.Meta[shareddir.OutMeta] != ""
 	s.Shards = job.Split != nil || (job.Splits() && len(job.Inputs) > 0)
 	switch {

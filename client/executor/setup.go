@@ -57,7 +57,7 @@ func (b *builder) acquire(ctx context.Context, r *execution.Run, job *sheaf.Job,
 		if err != nil {
 			return err
 		}
-		start.User = user
+		start.User, start.Administrator = user, job.Administrator
 		if b.cfg.Isolation.Enabled {
 			expose(start, filepath.Dir(dir), scratch)
 		}

@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -35,7 +37,7 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 	req := sandbox.Request{
 		Run: r.BaseID(), Partition: partition, Attempt: attempt, Store: d.store,
 		Outputs: job.Outputs, Whole: true, Stager: in.stager, Reusable: !d.reduce, User: d.user,
-		ShellDir: sandbox.NeedsShellDir(job),
+		ShellDir: sandbox.NeedsShellDir(job), NamedDirs: d.task.NamedDirs(job, d.driver != nil && !d.driver.HostPaths),
 	}
 	req.Shard, req.Broadcasts = in.whole.CutBroadcasts(job)
 	var own sheaf.Shard
@@ -157,6 +159,13 @@ const minReportedDownload = time.Second
 // reportDownloads lists the runs that wait for downloads.
 func (s *stager) reportDownloads() (list []*wire.Fetching) {
 	for r := range s.loop.Core.Runs {
+		for x := range r.Executions {
+			if t := findTask(x); t != nil && t.background != "" && !x.Exited && runState(r).spec.GetLevel() >= level.Defaults {
+				list = append(list, &wire.Fetching{Run: string(r.BaseID()),
+					Background: fmt.Sprintf("partition %d, for %s", x.Partition, t.background)})
+				break
+			}
+		}
 		if !r.AwaitsInputs(s.loop.Now.Add(-minReportedDownload)) {
 			continue
 		}

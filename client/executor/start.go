@@ -3,6 +3,7 @@ package executor
 import (
 	"path"
 	"slices"
+	"time"
 
 	"github.com/sheaf-run/agent/client/devices"
 	"github.com/sheaf-run/agent/client/execution"
@@ -47,7 +48,7 @@ func (s *starter) start(x *execution.Execution) {
 		return
 	}
 	if x.Worker != nil {
-		s.workers.slot(x).space.Bind(findSpace(x))
+		s.workers.slot(x).space.Bind(findSpace(x), sandbox.NeedsShellDir(runState(x.Run).job))
 	}
 	if t := findTask(x); t != nil && t.restored.lost != "" {
 		s.logs.note(x, "[… starting without a checkpoint: "+t.restored.lost+" …]\n")
@@ -66,11 +67,15 @@ func (s *starter) start(x *execution.Execution) {
 	d.driver.Queue(&c.command)
 }
 
+// backgroundTimeout is how long a task without await_background waits for its background processes. A writer behind a pipe needs less.
+const backgroundTimeout = time.Minute
+
 // describe fills in the command that starts x.
 func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err error) {
 	d := runState(x.Run)
 	t := &d.job.Task
 	start.Execution, start.Handle, start.Share, start.User = x.ID, d.handle, d.poolKey, d.user
+	start.Administrator = d.job.Administrator
 	index := x.Partition
 	if x.Kind == wire.Kind_KIND_REDUCE {
 		index = 0 // the only one
@@ -95,6 +100,9 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 	start.DiskBytes, start.Network, start.OomOffset = int64(limits.Disk), t.Network, limits.oomOffset
 	start.SampleMemory = limits.Memory > 0 && (samplesMemory(t) || s.cfg.IsLocal && !t.Resources.IsUnstated("memory"))
 	start.AwaitBackground = t.AwaitBackground || isShellCommand(t)
+	if t.AwaitBriefly && !start.AwaitBackground {
+		start.AwaitBackground, start.BackgroundTimeoutMs = true, backgroundTimeout.Milliseconds()
+	}
 	start.Tracing = d.tracing.request(x, s.cfg.Dir)
 	if len(x.Devices) > 0 {
 		start.Share = "" // an idle sandbox would keep the devices

@@ -23,15 +23,16 @@ type runData struct {
 	reduce bool // the run is the reduce of another
 
 	// From the run's spec; see [runTable].
-	spec     *wire.RunSpec // nil if only old results of the run are here
-	job      *sheaf.Job
-	task     *sandbox.Task
-	taskErr  error              // why the task cannot run here
-	driver   *driverpool.Driver // nil if the node lacks it
-	limits   taskLimits
-	poolKey  string // executions with the same value may run in one sandbox in turn; "" if each has its own
-	isolated bool   // see [Isolation.Enabled]
-	user     uint32 // of its tasks; 0 is the client's
+	spec       *wire.RunSpec // nil if only old results of the run are here
+	job        *sheaf.Job
+	task       *sandbox.Task
+	taskErr    error              // why the task cannot run here
+	driver     *driverpool.Driver // nil if the node lacks it
+	limits     taskLimits
+	poolKey    string   // executions with the same value may run in one sandbox in turn; "" if each has its own
+	closedDirs []string // of [Isolation], if they are closed to this task
+	isolated   bool     // see [Isolation.Enabled]
+	user       uint32   // of its tasks; 0 is the client's
 
 	// From the last preparation; see [preparer].
 	handle      string
@@ -78,7 +79,8 @@ type task struct {
 
 	leftovers   bool // it left files in its working directory
 	wroteInputs bool
-	hasFiles    bool // in its outputs
+	background  string // what it waits for after its program has exited
+	hasFiles    bool   // in its outputs
 }
 
 // findTask returns the task of x, or nil.

@@ -24,7 +24,7 @@ func tracedPaths(job *sheaf.Job, sources source.Config, clientDir string) *drive
 	if job.Task.Driver != "exec" || !job.Task.IsTraced() {
 		return nil
 	}
-	if job.Reuse {
+	if deps.FindsMisses(job) {
 		task := nodefiles.Task{Task: &job.Task, Sources: sources}
 		scope := task.Scope(clientDir)
 		return &driverpb.Tracing{Reuse: true, Roots: toBytes(scope.Roots), Own: toBytes(scope.Own), Path: []byte(task.SearchPath())}

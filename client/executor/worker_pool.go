@@ -298,13 +298,3 @@ func (w *workerPool) driverClosed(d *driverpool.Driver) {
 		}
 	}
 }
-
-// retire keeps the current processes of a job from serving any run but their own.
-func (w *workerPool) retire(job *sheaf.Job) {
-	for _, p := range w.processes {
-		running := runState(p.run).job
-		if running.Namespace == job.Namespace && running.Name == job.Name {
-			p.slot.reservation.OutlivesRun = false
-		}
-	}
-}

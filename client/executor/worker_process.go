@@ -37,6 +37,7 @@ type workerProcess struct {
 	driver   *driverpool.Driver
 	digest   string
 	programs [sha256.Size]byte // of its run, so from before it started
+	staging  string            // of its broadcast inputs, whose files it may have by links
 	start    *driverpb.Start
 	mounts   []*driverpb.Mount // without the one for the protocol
 	env      map[string]bool   // NAME=value
@@ -66,7 +67,7 @@ func (w *workerPool) startProcess(slot *workerSlot, x *execution.Execution, plai
 		return errors.Join(err, slot.space.Remove())
 	}
 	p := &workerProcess{
-		slot: slot, run: x.Run, driver: d.driver, digest: d.digest, programs: d.programs,
+		slot: slot, run: x.Run, driver: d.driver, digest: d.digest, programs: d.programs, staging: findSpace(x).Staging(),
 		start: plain, mounts: plain.Mounts, env: map[string]bool{}, conn: conn,
 		requests: make(chan *workerRequest, 1),
 		started:  make(chan string, 1),
@@ -149,7 +150,7 @@ func (p *workerProcess) matches(x *execution.Execution, plain *driverpb.Start) b
 	d := runState(x.Run)
 	mayServe := p.run == x.Run || (p.slot.reservation.OutlivesRun && p.programs == d.programs)
 	sameTask := p.digest == d.digest && bytes.Equal(p.start.ConfigJson, plain.ConfigJson) && p.start.MemoryBytes == plain.MemoryBytes
-	if !mayServe || !sameTask {
+	if !mayServe || !sameTask || p.staging != findSpace(x).Staging() {
 		return false
 	}
 	for _, v := range plain.Env {

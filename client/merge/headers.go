@@ -26,7 +26,8 @@ const (
 	headerBatch = 4096
 )
 
-// withHeaders adds missing headers to the files of partitions. headers has the number of lines by output.
+// withHeaders adds missing headers to the files of partitions. headers has the number of lines by output, or 0 if only its tables
+// need their first line.
 func (m *Merge) withHeaders(ctx context.Context, headers map[string]int,
 	recorded iter.Seq2[merge.Partition, error]) iter.Seq2[merge.Partition, error] {
 	return func(yield func(merge.Partition, error) bool) {
@@ -67,7 +68,10 @@ func (m *Merge) readHeaders(ctx context.Context, headers map[string]int, partiti
 	for _, p := range partitions {
 		for i := range p.Files {
 			f := &p.Files[i]
-			lines := headers[f.Output]
+			lines, isListed := headers[f.Output]
+			if isListed && lines == 0 && output.HasRows(f.Path) {
+				lines = 1
+			}
 			recorded := *f // a copy, because TrimHeader changes it
 			if lines == 0 || output.TrimHeader(&recorded, lines) {
 				continue

@@ -28,7 +28,7 @@ var emptyDigest = output.Digest(nil)
 func (m *Merge) partitions(ctx context.Context) iter.Seq2[merge.Partition, error] {
 	headers := map[string]int{}
 	for _, o := range m.Job.Outputs {
-		if o.Header > 0 {
+		if o.Header > 0 || output.ChecksTables(o) {
 			headers[o.Name] = o.Header
 		}
 	}

@@ -42,7 +42,11 @@ type sharedTree struct {
 	users     atomic.Int64 // its spaces, and its run while it is current
 
 	workspaces workspacePool // unused if the task has none
+	trees      treePool
 }
+
+// home returns the directory with the staged files.
+func (t *sharedTree) home() string { return cmp.Or(t.copiesDir, t.dir) }
 
 // isStale reports whether a task or somebody else has changed the files.
 func (t *sharedTree) isStale() bool {
@@ -54,6 +58,7 @@ func (t *sharedTree) release() error {
 		return nil
 	}
 	t.watch.Close()
+	t.trees.close()
 	return errors.Join(t.workspaces.close(), rmtree.Tree(t.dir), removeCopies(t.copiesDir))
 }
 
@@ -119,7 +124,7 @@ func (r *Root) stageShared(ctx context.Context, runDir string, q Request, inputs
 	if err != nil {
 		return nil, fmt.Errorf("create the directory of broadcast inputs: %w", err)
 	}
-	t := &sharedTree{dir: dir, copiesDir: r.dirForCopies(q, inputs)}
+	t := &sharedTree{dir: dir, copiesDir: r.dirForCopies(q, inputs), trees: treePool{returned: make(chan struct{}, 1)}}
 	t.users.Store(1)
 	if err := t.stage(ctx, q, inputs); err != nil {
 		return nil, errors.Join(err, rmtree.Tree(dir), removeCopies(t.copiesDir))
@@ -138,7 +143,7 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 		}
 	}
 	stager := &stage.Stager{Links: q.Stager.Links, NoHardLinks: t.copiesDir != "", Unprivileged: q.Stager.Unprivileged}
-	tree, err := stager.Stage(ctx, cmp.Or(t.copiesDir, t.dir), q.Broadcasts, inputs)
+	tree, err := stager.Stage(ctx, t.home(), q.Broadcasts, inputs)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // IsOnNetwork reports whether the directories, and so the outputs, are on a network file system.
@@ -22,6 +23,12 @@ func (r *Root) dirForCopies(q Request, inputs []stage.Input) string {
 		var root, input unix.Stat_t
 		path, _ := in.Source.Local("") // of a single file, that is its directory
 		return unix.Stat(r.dir, &root) == nil && unix.Stat(path, &input) == nil && root.Dev != input.Dev
+	}
+	if q.NamedDirs.renames() { // all inputs are where the working directory is
+		if inputs = q.allInputs; len(inputs) == 0 || q.NamedDirs.IsWorker ||
+			slices.ContainsFunc(q.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }) {
+			return ""
+		}
 	}
 	if r.Copies == "" || q.Workspace != nil || (q.Stager.Links || !r.IsOnNetwork()) && !slices.ContainsFunc(inputs, isElsewhere) {
 		return ""

@@ -24,14 +24,15 @@ func (s *Space) ShellDir() string { return filepath.Join(s.dir, shellDirName) }
 func (w *WorkerSpace) ShellDir() string { return filepath.Join(w.Dir, shellDirName) }
 
 // launchConfig returns the config with which a driver starts a task, and the script if it is a shell.
-func launchConfig(t *sheaf.Task) (map[string]any, *shellscript.Launch) {
+func launchConfig(t *sheaf.Task, hasDirs bool) (map[string]any, *shellscript.Launch) {
 	if !t.IsShell() {
 		return t.Config, nil
 	}
 	args, _ := t.Config["args"].([]any)
 	template, _ := args[1].(string)
 	script, err := sheaf.Expand(template, func(string) (string, bool) { return "", false })
-	place := shellscript.Place{MayLackBash: t.IsContainer(), NeedsSignals: !t.IsContainer() || t.Checkpoint || t.Worker != nil}
+	place := shellscript.Place{MayLackBash: t.IsContainer(), NeedsSignals: !t.IsContainer() || t.Checkpoint || t.Worker != nil,
+		HasDirs: hasDirs}
 	launch := shellscript.NewLaunch(script, place)
 	entrypoint, _ := t.Config[sheaf.EntrypointArgument].([]any)
 	runsBash := t.Config["command"] == "bash" || len(entrypoint) == 1 && entrypoint[0] == "bash"

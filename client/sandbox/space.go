@@ -113,11 +113,14 @@ type Request struct {
 	Reusable  bool
 	ShellDir  bool             // see [NeedsShellDir]
 	Workspace *sheaf.Workspace // from [Task.Workspace]
+	NamedDirs *NamedDirs       // from [Task.NamedDirs]
 	// Owner, if set, gets the same workspace each time, and nobody else gets it until [Root.ReleaseOwner].
 	Owner string
 	User  uint32 // of the task; 0 if it is the client's, or the driver chooses it
 	// Gather, if set, creates the inputs in a directory of the space.
 	Gather func(ctx context.Context, dir string) ([]stage.Input, error)
+
+	allInputs []stage.Input // with the broadcast inputs
 }
 
 // Space is the directories of one execution.
@@ -142,6 +145,15 @@ type Space struct {
 	workspaceBytes int64           // its disk space before the task
 	owner          string
 	stdin          *stage.Tree // the workspace's
+
+	namedDirs    *NamedDirs // nil unless the task is a shell
+	inputDirs    []string   // in the working directory
+	renamed      []move     // those that were staged for this execution
+	borrowed     []move     // those of borrowedTree
+	borrowedTree *linkedTree
+	borrowErr    error  // how the task has changed that
+	workerDir    string // the working directory of the worker that it is bound to
+	workerTrees  []move // the broadcast inputs that the worker needs there
 }
 
 // gatheredDir is the directory of a space for [Request.Gather].
@@ -162,17 +174,24 @@ func (r *Root) Create(ctx context.Context, q Request) (*Space, error) {
 		return nil, errors.Join(err, s.remove())
 	}
 	if q.Reusable && s.skeleton == nil {
-		parts := []string{filepath.Base(s.Scratch)}
+		parts := []string{scratchName}
 		if s.tree != nil && s.copiesDir == "" {
 			parts = append(parts, s.tree.Skeleton...)
 		}
 		s.skeleton, _ = rmtree.NewSkeleton(s.dir, parts) // without one the space is not used again
 	}
+	if s.namedDirs = q.NamedDirs; q.NamedDirs != nil && !q.NamedDirs.IsWorker {
+		if err := s.placeDirs(ctx, q); err != nil {
+			return nil, errors.Join(fmt.Errorf("put the inputs and outputs into the working directory: %w", err), s.remove())
+		}
+	}
 	return s, nil
 }
 
+const scratchName = "scratch"
+
 func (r *Root) create(ctx context.Context, s *Space, q Request) (err error) {
-	s.Scratch = filepath.Join(s.dir, "scratch")
+	s.Scratch = filepath.Join(s.dir, scratchName)
 	if s.skeleton == nil {
 		if err := os.MkdirAll(s.Scratch, 0o755); err != nil {
 			return fmt.Errorf("create the scratch directory: %w", err)
@@ -188,7 +207,7 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) (err error) {
 			return err
 		}
 	}
-	if len(q.Broadcasts.Data) > 0 || q.Workspace != nil {
+	if q.allInputs = q.Inputs; len(q.Broadcasts.Data) > 0 || q.Workspace != nil {
 		if q.Inputs, err = r.addBroadcasts(ctx, s, q); err != nil {
 			return err
 		}
@@ -203,6 +222,12 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) (err error) {
 	s.copiesDir = r.dirForCopies(q, q.Inputs)
 	if err := s.addInputs(ctx, q); err != nil {
 		return err
+	}
+	if s.copiesDir != "" && q.NamedDirs.renames() {
+		s.Scratch = filepath.Join(s.copiesDir, scratchName)
+		if err := os.MkdirAll(s.Scratch, 0o755); err != nil {
+			return fmt.Errorf("create the scratch directory: %w", err)
+		}
 	}
 	if err := s.addOutputs(q); err != nil {
 		return err
@@ -260,6 +285,7 @@ func (s *Space) addOutputs(q Request) error {
 	}
 	for i := range dirs {
 		dirs[i].Target, dirs[i].Header = q.Outputs[i].Path, q.Outputs[i].Header
+		dirs[i].HasTables = output.ChecksTables(q.Outputs[i])
 		m := &driverpb.Mount{Source: dirs[i].Host, Target: dirs[i].Target}
 		if m.Target == sheaf.WorkingDir && q.Workspace != nil {
 			m.Source = filepath.Join(s.workspaceDir, q.Workspace.Dir)
@@ -283,12 +309,15 @@ func (s *Space) NoteHostPaths(inputs []sheaf.Input) {
 // Reattach returns the space of an execution that an earlier process started.
 func (r *Root) Reattach(run sheaf.RunID, partition, attempt uint32, outputs []output.Dir, aliases []output.Alias) *Space {
 	s := &Space{dir: filepath.Join(r.dir, string(run), AttemptName(partition, attempt)), Outputs: outputs, Aliases: aliases}
-	s.Scratch = filepath.Join(s.dir, "scratch")
+	s.Scratch = filepath.Join(s.dir, scratchName)
 	return s
 }
 
 // Verify checks that no input changed since the split; see stage.Tree.Verify.
 func (s *Space) Verify() error {
+	if s.borrowErr != nil {
+		return s.borrowErr
+	}
 	if s.shared != nil {
 		if err := s.shared.watch.Check(); err != nil {
 			return err
@@ -312,6 +341,7 @@ func (s *Space) remove() error {
 }
 
 func (s *Space) releaseShared() (err error) {
+	s.giveBack()
 	if s.workspace != nil { // its state is unknown
 		err = s.workspace.Remove()
 	}
@@ -324,7 +354,10 @@ func (s *Space) releaseShared() (err error) {
 // don't count. It stops counting past limit.
 func (s *Space) Used(limit int64) int64 {
 	var used int64
-	count := func(_ string, d fs.DirEntry, err error) error {
+	count := func(name string, d fs.DirEntry, err error) error {
+		if slices.Contains(s.inputDirs, name) {
+			return fs.SkipDir
+		}
 		if err != nil {
 			return nil //nolint:nilerr // counted the next time, or never there
 		}

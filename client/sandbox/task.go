@@ -19,6 +19,7 @@ const ShardMount = "/run/sheaf"
 
 // Node describes the node to its executions.
 type Node struct {
+	IsPod      bool
 	NodeID     sheaf.NodeID
 	NodeName   string
 	Region     string
@@ -48,6 +49,7 @@ type Task struct {
 
 	request *requestTemplate    // nil without a worker
 	script  *shellscript.Launch // nil unless the task is a shell
+	hasDirs bool                // see [Task.NamedDirs]
 }
 
 // Compile compiles the task of a run of n partitions. Unknown references are Invalid errors, and so are two
@@ -77,7 +79,8 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 	}
 	var err error
 	var config map[string]any
-	config, t.script = launchConfig(&job.Task)
+	config, t.script = launchConfig(&job.Task, canHaveDirs(job, node))
+	t.hasDirs = t.script != nil && canHaveDirs(job, node)
 	if t.raw, err = marshalConfig(config); err != nil {
 		return nil, fmt.Errorf("write config of task %q: %w", job.Task.Name, err)
 	}

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -10,16 +11,18 @@ import (
 
 	"github.com/sheaf-run/agent/client/workerproc"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// WorkerKey returns a value that is equal for the runs that may use each other's workers, or "" if the job has none.
-func WorkerKey(job *sheaf.Job) string {
+// WorkerKey returns a value that is equal for the runs that may use each other's workers, or "" if the job has none. A worker keeps what
+// it has loaded, which may have changed by the next run. So only the runs of one command share workers.
+func WorkerKey(run sheaf.RunID, job *sheaf.Job) string {
 	if job.Task.Worker == nil {
 		return ""
 	}
 	meta, _ := json.Marshal(job.Meta) // strings
-	return fmt.Sprintf("%s %x", PoolKey(job), sha256.Sum256(meta))
+	return fmt.Sprintf("%s %x %s", PoolKey(job), sha256.Sum256(meta), cmp.Or(job.Meta[localexec.InvocationMeta], string(run)))
 }
 
 // requestTemplate is the compiled worker block of a job.

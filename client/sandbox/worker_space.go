@@ -46,9 +46,12 @@ func (r *Root) NewWorkerSpace() *WorkerSpace {
 }
 
 // Bind points the mounts of an execution's own directories at the fixed ones. Further calls change nothing. s may be nil.
-func (w *WorkerSpace) Bind(s *Space) {
-	if s == nil || s.moves != nil {
+func (w *WorkerSpace) Bind(s *Space, needsShellDir bool) {
+	if s == nil || s.workerDir != "" {
 		return
+	}
+	if s.workerDir = w.Scratch; needsShellDir {
+		s.workerDir = w.ShellDir()
 	}
 	for i, m := range s.Mounts {
 		isOutput := slices.ContainsFunc(s.Outputs, func(o output.Dir) bool { return o.Host == m.GetSource() })
@@ -56,16 +59,32 @@ func (w *WorkerSpace) Bind(s *Space) {
 		if s.copiesDir != "" && sheaf.PathWithin(m.GetSource(), s.copiesDir) {
 			fixed = filepath.Join(w.copiesDir, strconv.Itoa(i))
 		} else if !isOutput && !sheaf.PathWithin(m.GetSource(), s.dir) {
+			if named := s.namedFixedDir(m); named != "" {
+				s.workerTrees, m.Source = append(s.workerTrees, move{own: m.GetSource(), fixed: named, target: m.GetTarget()}), named
+			}
 			continue
 		}
-		fixed = cmp.Or(w.mounted[m.GetTarget()], fixed)
+		fixed = cmp.Or(w.mounted[m.GetTarget()], s.namedFixedDir(m), fixed)
 		s.moves = append(s.moves, move{own: m.GetSource(), fixed: fixed, target: m.GetTarget(), writable: !m.GetReadOnly()})
 		s.Mounts[i] = &driverpb.Mount{Source: fixed, Target: m.GetTarget(), ReadOnly: m.GetReadOnly()}
+	}
+	if d := s.namedDirs; d != nil && d.HasMounts {
+		for _, in := range d.Inputs {
+			s.Mounts = append(s.Mounts, d.mountsFor(in, s.Mounts, s.workerDir)...)
+		}
 	}
 }
 
 // HasSharedMounts reports whether a bound space has mounts that stay for a worker's life, such as broadcast inputs.
 func (s *Space) HasSharedMounts() bool { return s != nil && len(s.moves) < len(s.Mounts) }
+
+// Staging identifies the copy of the broadcast inputs that a space has. It is "" without one, or if s is nil.
+func (s *Space) Staging() string {
+	if s == nil || s.shared == nil {
+		return ""
+	}
+	return s.shared.dir
+}
 
 // Create creates the directories for a bound space like s. mounts are all of the worker's.
 func (w *WorkerSpace) Create(s *Space, mounts []*driverpb.Mount) error {
@@ -81,7 +100,7 @@ func (w *WorkerSpace) Create(s *Space, mounts []*driverpb.Mount) error {
 			}
 		}
 	}
-	if err != nil {
+	if err = cmp.Or(err, s.createNamedDirs()); err != nil {
 		return fmt.Errorf("create the directories of a worker: %w", err)
 	}
 	return nil
@@ -95,8 +114,13 @@ func (w *WorkerSpace) Remove() error {
 // Usage returns a space with the directories to which the worker writes during the execution of s.
 func (w *WorkerSpace) Usage(s *Space) *Space {
 	usage := &Space{dir: w.Dir, Scratch: w.Scratch, workspaceDir: s.workspaceDir, workspaceBytes: s.workspaceBytes}
+	if s.namedDirs != nil {
+		for _, in := range s.namedDirs.Inputs {
+			usage.inputDirs = append(usage.inputDirs, filepath.Join(s.workerDir, in.Name))
+		}
+	}
 	for _, m := range s.boundMoves() {
-		if m.writable {
+		if m.writable && filepath.Dir(m.fixed) != s.workerDir {
 			usage.Outputs = append(usage.Outputs, output.Dir{Host: m.fixed})
 		}
 	}

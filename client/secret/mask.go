@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// minMasked is the length of the shortest string that is masked: shorter ones occur in logs by chance, and masking them would
-	// leave little of the logs.
+	// minMasked is the length of the shortest string that is masked in stdout, which is a result, and of the shortest line of a secret that
+	// is masked anywhere. Shorter ones occur by chance.
 	minMasked = 8
 	// replacement replaces a secret.
 	replacement = "***"
@@ -177,13 +177,13 @@ func (k *Masker) Flush() []byte {
 	return k.emit(len(k.held))
 }
 
-// maskable returns the strings to mask: each value without trailing newlines, and each of its lines, since
+// maskable returns the strings to mask: each value of at least minValue bytes without trailing newlines, and each of its lines, since
 // programs print line by line.
-func maskable(values [][]byte) [][]byte {
+func maskable(values [][]byte, minValue int) [][]byte {
 	var all [][]byte
 	for _, v := range values {
 		v = bytes.TrimRight(v, "\r\n")
-		if len(v) >= minMasked {
+		if len(v) >= minValue {
 			all = append(all, v)
 		}
 		for line := range bytes.Lines(v) {

@@ -13,9 +13,10 @@ import (
 
 // Set holds the secrets of a run's task. It is immutable and safe for concurrent use.
 type Set struct {
-	values  map[string]sheaf.Secret
-	env     []string // NAME=value, sorted
-	matcher *matcher // nil if there is nothing to mask
+	values map[string]sheaf.Secret
+	env    []string // NAME=value, sorted
+	// For stdout, and for stderr and messages. Each is nil if there is nothing to mask.
+	results, matcher *matcher
 }
 
 // NewSet returns the secrets of a task from a server's response. It fails if a secret is missing or cannot be a
@@ -44,7 +45,7 @@ func NewSet(job *sheaf.Job, received []*wire.SecretValue) (*Set, error) {
 		s.env = append(s.env, t.Env+"="+string(v))
 	}
 	slices.Sort(s.env)
-	s.matcher = newMatcher(maskable(values))
+	s.results, s.matcher = newMatcher(maskable(values, minMasked)), newMatcher(maskable(values, 1))
 	return s, nil
 }
 
@@ -68,11 +69,14 @@ func (s *Set) Registry(task *sheaf.Task) []byte {
 }
 
 // Masker returns a masker for one stream.
-func (s *Set) Masker() *Masker {
-	if s == nil {
+func (s *Set) Masker(isStderr bool) *Masker {
+	switch {
+	case s == nil:
 		return &Masker{}
+	case isStderr:
+		return &Masker{m: s.matcher}
 	}
-	return &Masker{m: s.matcher}
+	return &Masker{m: s.results}
 }
 
 // Mask returns a string with its secrets replaced by ***.
@@ -80,7 +84,7 @@ func (s *Set) Mask(text string) string {
 	if s == nil || s.matcher == nil {
 		return text
 	}
-	k := s.Masker()
+	k := s.Masker(true)
 	out := append([]byte(nil), k.Write([]byte(text))...)
 	return string(append(out, k.Flush()...))
 }

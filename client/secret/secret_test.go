@@ -46,7 +46,8 @@ func TestMask(t *testing.T) {
 		{[]string{"hunter2hunter2"}, "hunter2hunter2hunter2hunter2", "***"},
 		{[]string{"hunter2hunter2"}, "hunter2hunter2 hunter2hunter2", "*** ***"},
 		{[]string{"hunter2hunter2"}, "hunter2hunter2hunter2", "***"},
-		{[]string{"hunter2"}, "hunter2", "hunter2"}, // seven bytes may occur by chance
+		{[]string{"hunter2"}, "hunter2", "***"},
+		{[]string{"", "\n"}, "a\n", "a\n"},
 		{[]string{"aaaaaaaa"}, strings.Repeat("a", 1000) + "b", "***b"},
 		{[]string{"abcdefgh", "cdefghij"}, "xabcdefghijx", "x***x"},
 		{[]string{"abcdefgh", "xxabcdefghxx"}, "xxabcdefghxx-xxabcdefghx", "***-xx***x"},
@@ -59,7 +60,7 @@ func TestMask(t *testing.T) {
 			t.Errorf("%q with secrets %q: got %q, want %q", c.text, c.values, got, c.want)
 		}
 		for n := 1; n <= 5; n++ { // the same in pieces
-			k := s.Masker()
+			k := s.Masker(true)
 			var got []byte
 			for piece := range slices.Chunk([]byte(c.text), n) {
 				got = append(got, k.Write(piece)...)
@@ -71,10 +72,21 @@ func TestMask(t *testing.T) {
 	}
 }
 
+// TestShortSecretsStayInStdout: stdout is a result, and a few bytes may occur there by chance.
+func TestShortSecretsStayInStdout(t *testing.T) {
+	s := newTestSet(t, "1234", "hunter2hunter2")
+	for isStderr, want := range map[bool]string{true: "*** ***.", false: "1234 ***."} {
+		k := s.Masker(isStderr)
+		if got := string(k.Write([]byte("1234 hunter2hunter2."))) + string(k.Flush()); got != want {
+			t.Errorf("stderr = %t: got %q, want %q", isStderr, got, want)
+		}
+	}
+}
+
 // TestMaskerMemoryIsBounded: masking an endless stream takes no more memory than its secrets, whatever the content.
 func TestMaskerMemoryIsBounded(t *testing.T) {
 	for _, text := range []string{"a", "ab", "aaaaaaab"} {
-		k := newTestSet(t, "aaaaaaaa", "abababababab", "aaaaaaab").Masker()
+		k := newTestSet(t, "aaaaaaaa", "abababababab", "aaaaaaab").Masker(true)
 		for range 100_000 {
 			k.Write([]byte(text))
 			if len(k.held) > 32 || len(k.hidden) > 32 {

@@ -25,7 +25,11 @@ func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.Surv
 	ctx = withGrants(ctx, req)
 	reply := &wire.SurveyReply{}
 	for _, name := range req.GetInputs() {
-		digest, matched, err := split.TriggerDigest(ctx, job, name, s.Sources.For(job.Namespace))
+		survey := split.TriggerDigest
+		if req.GetNamesAndSizes() {
+			survey = split.SizesDigest
+		}
+		digest, matched, err := survey(ctx, job, name, s.Sources.For(job.Namespace))
 		if err != nil {
 			return nil, toStatus(err)
 		}

@@ -21,7 +21,7 @@ func listWithBroadcasts(ctx context.Context, job *sheaf.Job, rows Rows, sources 
 		return shard.Stats{}, err
 	}
 	var extended shard.View
-	stats, err := List(ctx, job.WithoutBroadcasts(), rows, sources, func(v *shard.View) error {
+	stats, err := listChecked(ctx, job.WithoutBroadcasts(), rows, sources, func(v *shard.View) error {
 		extended.WithBroadcasts(v, atoms)
 		return sink(&extended)
 	})

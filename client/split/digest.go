@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"github.com/sheaf-run/agent/data/shard"
@@ -51,6 +52,29 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 		matched += stats.Atoms
 	}
 	return stamps.Sum(sum.Sum(nil)), matched, nil
+}
+
+// SizesDigest is like [Digest], but covers only the names and sizes of the files.
+func SizesDigest(ctx context.Context, job *sheaf.Job, input string, sources source.Config) (digest []byte, matched int64, err error) {
+	sum := sha256.New()
+	for _, in := range job.Inputs {
+		if in.Name != input {
+			continue
+		}
+		for _, rule := range watchedSplits(job.WithoutBroadcasts(), in) {
+			stats, err := listForTrigger(ctx, job, &sheaf.Job{Inputs: []sheaf.Input{in}, Split: &rule}, sources, func(v *shard.View) error {
+				for _, a := range v.Atoms {
+					fmt.Fprintf(sum, "%q %d\n", a.Path, a.Size)
+				}
+				return nil
+			})
+			if err != nil {
+				return nil, 0, err
+			}
+			matched += stats.Atoms
+		}
+	}
+	return sum.Sum(nil), matched, nil
 }
 
 // watchedSplits returns splits that match the files of an input which the job's split uses, and nothing else.

@@ -134,6 +134,9 @@ func TestEachSplitFieldIsWatchedOrNot(t *testing.T) {
 		"GroupBy": {GroupBy: "(.)"}, "Each": {Each: true}, "AllowEmpty": {AllowEmpty: true},
 		"Records": {Records: sheaf.RecordsCSV}, "Header": {Header: 1}, "Stdin": {Stdin: true}, "Separator": {Separator: ";"},
 		"Quotes": {Quotes: sheaf.QuotesNone}, "Listed": {Listed: &sheaf.Listed{}},
+		"NoHeader": {NoHeader: true},
+		// It acts through SkipDotfiles.
+		"TakesHidden": {TakesHidden: true},
 		// Stored digests include the files that it drops.
 		"GroupRest": {GroupRest: sheaf.GroupRestDrop},
 	}

@@ -38,9 +38,14 @@ func TestHeaderOnlyInFirstPiece(t *testing.T) {
 			t.Fatal(err)
 		}
 		job := recordsJob("file://"+dir, sheaf.Split{Records: tt.kind, Header: tt.header, MaxBytes: 20_000})
-		_, stats, err := shards(t, job, source.Config{Files: []source.Root{{Path: dir}}})
-		if got := strings.Join(stats.Warnings, "\n"); err != nil || !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
-			t.Errorf("%s as %s with header %d: got %q, %v, want %q", tt.name, tt.kind, tt.header, got, err, tt.want)
+		sources := source.Config{Files: []source.Root{{Path: dir}}}
+		_, stats, err := shards(t, job, sources)
+		if (err != nil) != (tt.want != "") || !strings.Contains(fmt.Sprint(err), tt.want) || len(stats.Warnings) > 0 {
+			t.Errorf("%s as %s with header %d: got %q, %v, want the error %q", tt.name, tt.kind, tt.header, stats.Warnings, err, tt.want)
+		}
+		job.Split.NoHeader = tt.header == 0
+		if _, _, err := shards(t, job, sources); err != nil {
+			t.Errorf("%s as %s with the stated header %d: got %v, want no error", tt.name, tt.kind, tt.header, err)
 		}
 	}
 }

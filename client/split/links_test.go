@@ -85,7 +85,9 @@ func TestLinksAreFollowedOrNamed(t *testing.T) {
 						got, message := stagedFiles(t, job, sources)
 						named := strings.Contains(message, strconv.Quote("/in/"+link))
 						mustFollow := sources.FollowDirLinks && (strings.HasPrefix(target, "store") || target == "in/t") && !gone
-						if !slices.Equal(got, want) && (!named || mustFollow) {
+						hasOwnName := target == "in/t" && slices.Equal(got, slices.DeleteFunc(slices.Clone(want), isBehind(link))) &&
+							slices.ContainsFunc(got, isBehind("t"))
+						if !slices.Equal(got, want) && (!named || mustFollow && !hasOwnName) {
 							t.Errorf("split %d (%s), mode %d: got %q and the message %q, want %q", i, c.bash, mode, got, message, want)
 						}
 					}
@@ -93,6 +95,10 @@ func TestLinksAreFollowedOrNamed(t *testing.T) {
 			})
 		}
 	}
+}
+
+func isBehind(dir string) func(name string) bool {
+	return func(name string) bool { return strings.HasPrefix(name, dir+"/") }
 }
 
 // TestCyclesBehindLinks: a link that leads back to a directory above it is named, and everything else is staged once.

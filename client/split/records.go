@@ -87,7 +87,7 @@ func recordRule(job *sheaf.Job) records.Rule {
 		MaxPieces: sheaf.MaxPartitions,
 		Digests:   job.Reuse,
 	}
-	rule.Separator, rule.Quotes = s.Separator, s.Quotes
+	rule.Separator, rule.Quotes, rule.NoHeader = s.Separator, s.Quotes, s.NoHeader
 	return rule
 }
 
@@ -120,7 +120,6 @@ type queuedFile struct {
 	in       source.File   // open until its pieces are passed on
 	pieces   records.Pieces
 	warnings []string
-	header   string // see records.UnsetHeader
 	err      error
 }
 
@@ -194,7 +193,6 @@ func (p *recordSplitter) emitNext() error {
 		return fmt.Errorf("cut %q between records: %w", f.atom.Path, f.err)
 	}
 	p.report.NoteDialect(f.atom.Path, f.warnings)
-	p.report.NoteUnsetHeader(f.atom.Path, f.header)
 	stem, ext := records.PieceName(f.atom.Path)
 	i := 0
 	err := f.pieces.Each(func(piece *sheaf.Piece) error {
@@ -260,8 +258,7 @@ func (p *recordSplitter) cutFile(f *queuedFile) error {
 		Range: func(from, to int64) io.ReadCloser { return source.Range(p.ctx, in, from, to) }}
 	f.pieces, f.warnings, err = records.Find(p.ctx, file, p.rule)
 	if err == nil && f.pieces.Count > 1 {
-		f.header = records.UnsetHeader(p.ctx, file, p.rule)
-		err = records.CheckTitle(p.ctx, file, p.rule)
+		err = cmp.Or(records.CheckTitle(p.ctx, file, p.rule), records.CheckHeaderStated(p.ctx, file, p.rule))
 	}
 	return errors.Join(err, in.Check())
 }

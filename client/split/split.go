@@ -19,6 +19,14 @@ type Rows func(ctx context.Context, yield func(row []string) error) error
 // shards as its count. The rows of a job come from rows, or from the job itself if rows is nil. Errors are user errors, with their class,
 // or errors of the source.
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
+	if err := source.CheckInputs(ctx, job, sources); err != nil {
+		return shard.Stats{}, err
+	}
+	return listChecked(ctx, job, rows, sources, sink)
+}
+
+// listChecked is List for inputs that have passed their check.
+func listChecked(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	switch {
 	case len(job.Broadcasts()) > 0:
 		return listWithBroadcasts(ctx, job, rows, sources, sink)
@@ -63,7 +71,7 @@ func listByRule(
 	if filter == nil { // it looks for the markers of published results
 		tree.Prefix = rule.Prefix
 	}
-	tree.Needs = rule.Needs
+	tree.Needs, tree.TakesAnyway = rule.Needs, rule.TakesAnyway
 	descend, yield := filter.wrap(rule.Descend, s.Add)
 	if err := walkAhead(ctx, tree, descend, yield); err != nil {
 		return shard.Stats{}, err

@@ -127,7 +127,9 @@ func (u *Upload) send(ctx context.Context, sp *spool, seal *wire.ManifestSeal) e
 		switch status.Code(err) {
 		case codes.Aborted:
 			return ErrSuperseded
-		case codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.AlreadyExists, codes.OutOfRange:
+		case codes.InvalidArgument:
+			return sheaf.Invalid.New(status.Convert(err).Message())
+		case codes.NotFound, codes.PermissionDenied, codes.AlreadyExists, codes.OutOfRange:
 			return fmt.Errorf("upload the shard manifest: %w", err)
 		}
 		if err := wait.Sleep(ctx, retryDelay); err != nil {

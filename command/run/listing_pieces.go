@@ -66,7 +66,7 @@ func cutURLs(list *items.List, url string, o pieces.Options) error {
 		return exit.Usagef("the format of %q does not follow from its name\nadd -records lines, or another kind", url)
 	}
 	if o.Header != nil {
-		s.Header = *o.Header
+		s.Header, s.NoHeader = *o.Header, *o.Header == 0
 	} else if s.Records == sheaf.RecordsCSV {
 		s.Header = 1
 	}

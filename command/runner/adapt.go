@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // adapt applies the flags, the style and the traits of the target to the jobs.
@@ -18,15 +19,18 @@ func (r *Runner) adapt(jobs []*sheaf.Job) error {
 	namespace := r.selectNamespace(jobs[0])
 	for _, job := range jobs {
 		job.Namespace = namespace
-		if !r.Style.SendsMissedFiles {
+		r.Builder.ApplyImage(job)
+		if r.ownsRuns() && !job.Reuse && r.Builder.MayMissFiles(job) {
+			setMeta(job, deps.FindMissesMeta, "true")
+		}
+		if !r.ownsRuns() || !deps.FindsMisses(job) {
 			r.Builder.WarnRowPaths(job)
 		}
-		r.Builder.ApplyImage(job)
 		if r.Jobs > 0 && !r.hasShell() { // the shell limits all jobs together
 			job.Parallelism = &sheaf.Parallelism{Constant: r.Jobs}
 		}
-		if job.Task.Worker != nil && r.On.Remote && r.ownsRuns() {
-			isolateWorkers(job)
+		if job.Task.Worker != nil && r.On.Standing && r.ownsRuns() { // clients of 0.9.0 pass workers on if the meta is equal
+			setMeta(job, localexec.InvocationMeta, rand.Text())
 		}
 		if err := r.markUploads(job); err != nil {
 			return err
@@ -50,12 +54,10 @@ func (r *Runner) selectNamespace(first *sheaf.Job) string {
 	return sheaf.DefaultNamespace
 }
 
-// isolateWorkers keeps a job from getting the warm workers of an earlier run, by a random value in its meta. Results are still reused,
-// because reuse does not compare meta.
-func isolateWorkers(job *sheaf.Job) {
+func setMeta(job *sheaf.Job, key, value string) {
 	meta := map[string]string{}
 	maps.Copy(meta, job.Meta)
-	meta[localexec.InvocationMeta] = rand.Text()
+	meta[key] = value
 	job.Meta = meta
 }
 

@@ -1,6 +1,9 @@
 package runner
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,6 +13,8 @@ import (
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/userfile"
@@ -92,7 +97,7 @@ func (r *Runner) WarnJobFlags(c *cobra.Command, job *sheaf.Job) {
 	case !r.Now:
 		ignored.NoRun.Warn(r.UI, c.Flags())
 	}
-	if !job.Reuse && job.Task.Worker == nil { // with workers, -rerun replaces those of earlier runs
+	if !job.Reuse {
 		ignored.NoReuse.Warn(r.UI, c.Flags())
 	}
 }
@@ -102,5 +107,31 @@ func (r *Runner) CheckResultDir(job *sheaf.Job) error {
 	if r.Dir == "" || r.Detach {
 		return nil
 	}
-	return userfile.CheckJobResult(job, r.Dir, r.Flat, !r.On.Standing, r.UI.Warn)
+	return userfile.CheckJobResult(job, r.Dir, r.Flat, !r.On.Standing, r.leavesOutResults())
+}
+
+// leavesOutResults reports whether inputs lack the results in -o, because this machine lists them.
+func (r *Runner) leavesOutResults() bool { return r.On.Local || r.Uploads }
+
+// resultDirs returns the absolute paths below -o that have only results, if one of them is within an input.
+func (s *session) resultDirs() (dirs []string) {
+	dir, err := hostpath.Abs(s.Dir)
+	isAround := func(in sheaf.Input) bool { _, ok := source.TreePath(in, dir); return ok }
+	readsDir := func(j *sheaf.Job) bool { return slices.ContainsFunc(j.Inputs, isAround) }
+	if s.Dir == "" || err != nil || !slices.ContainsFunc(s.all, readsDir) {
+		return nil
+	}
+	if s.pipeline.IsSingle {
+		return slices.DeleteFunc([]string{dir}, func(dir string) bool { return !userfile.HasOnlyResult(dir) })
+	}
+	for _, job := range s.all {
+		if below := filepath.Join(dir, job.Name); hasResults(job) && userfile.HasOnlyResult(below) {
+			dirs = append(dirs, below)
+		}
+	}
+	entries, _ := os.ReadDir(dir) // it need not exist
+	if !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !slices.Contains(dirs, filepath.Join(dir, e.Name())) }) {
+		dirs = append(dirs, dir)
+	}
+	return dirs
 }

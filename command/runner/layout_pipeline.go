@@ -23,7 +23,7 @@ func (l *pipelineLayout) selectJobs(all []*sheaf.Job) ([]*sheaf.Job, error) {
 	if err != nil || l.Detach || l.DryRun && l.On.Local || l.stores(jobs) {
 		return jobs, err
 	}
-	return jobs, cmp.Or(pipeline.CheckDir(l.UI, jobs, l.Dir), pipeline.CheckBucket(l.UI, jobs, l.Bucket))
+	return jobs, cmp.Or(pipeline.CheckDir(l.UI, jobs, l.Dir, l.leavesOutResults()), pipeline.CheckBucket(l.UI, jobs, l.Bucket))
 }
 
 func (l *pipelineLayout) begin() {
@@ -72,7 +72,8 @@ func (l *pipelineLayout) finish(ctx context.Context, runs []sheaf.RunSummary) er
 	if l.variables != nil {
 		l.variables.report(runs)
 	}
-	err := l.pipeline.Finish(ctx, l.Conn, runs, l.Dir)
+	write := func(dir string) error { return l.pipeline.WriteOutputs(ctx, l.Conn, runs, dir) }
+	err := l.pipeline.Finish(ctx, l.Conn, runs, l.Dir, l.rescue(ctx, runs, write(l.Dir), write))
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return l.endEarly(exit.Interrupted, "interrupted")

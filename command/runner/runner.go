@@ -4,6 +4,7 @@ package runner
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/command/job/localagent"
@@ -12,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // Runner has what a command line says about its runs.
@@ -41,9 +43,20 @@ type Runner struct {
 	DryRun          bool
 }
 
+// ConfigureBuilder tells the builder which files must not travel.
+func (r *Runner) ConfigureBuilder() {
+	b := r.Builder
+	b.ResultDir, b.IsLasting, b.SecretFiles = r.Dir, r.On.Standing, nil
+	for _, assignment := range r.Secrets {
+		_, file, _ := strings.Cut(assignment, "=") // readSecrets checks it
+		b.SecretFiles = append(b.SecretFiles, userfile.ExpandHome(file))
+	}
+}
+
 // Load reads the jobs of File, for a command that has no flags to override them.
 func (r *Runner) Load(ctx context.Context) ([]*sheaf.Job, error) {
-	r.Builder.ResultDir, r.Builder.LinkEnvironments = r.Dir, r.hasShell()
+	r.ConfigureBuilder()
+	r.Builder.LinkEnvironments = r.hasShell()
 	return r.Builder.LoadAll(ctx, r.File, r.Style.ShellDefaults)
 }
 
@@ -69,11 +82,13 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 		defer state.Close()
 	}
 	s.all, s.state, s.pipeline.Jobs = all, state, jobs
-	if r.Style.SendsMissedFiles {
+	if r.ownsRuns() {
 		s.pipeline.Missed = pipeline.AttachKnownFiles(r.Builder, jobs, state)
 	}
+	resultDirs := s.resultDirs()
 	work := target.Work{Jobs: jobs, State: state, NamesLast: r.Style.NamesLast,
-		Grants: localagent.Grants{Secrets: secrets, Publishes: slices.ContainsFunc(jobs, publishes), ProjectDir: r.Builder.Dir()}}
+		Grants: localagent.Grants{Secrets: secrets, Publishes: slices.ContainsFunc(jobs, publishes), ProjectDir: r.Builder.Dir(),
+			ResultDirs: resultDirs}}
 	if r.DryRun && r.On.Standing { // it stops no earlier runs
 		work.State = nil
 	}
@@ -84,7 +99,7 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 		s.attach(conn)
 		keeper := upload.NewKeeper(ctx, r.UI, conn.Client())
 		defer keeper.Close()
-		keeper.ProjectDir = r.Builder.Dir()
+		keeper.Expect(jobs, upload.Screen{ProjectDir: r.Builder.Dir(), ResultDirs: resultDirs, SecretFiles: r.Builder.SecretFiles})
 		if err := s.registerSecrets(ctx, secrets); err != nil {
 			return err
 		}

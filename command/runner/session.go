@@ -25,6 +25,9 @@ type session struct {
 
 	selectedRegion string        // before the jobs have chosen their home
 	waited         time.Duration // for equal runs; it counts towards Timeout
+
+	started       time.Time
+	unwrittenFile string // would describe a result that does not fit into -o; "" if no later command may take it
 }
 
 // layout is how the user sees the jobs of a file: as one job, or as a pipeline.
@@ -63,6 +66,10 @@ func (s *session) keepsRuns() bool { return s.state != nil && !s.On.Standing }
 
 // execute submits the jobs, and follows their runs.
 func (s *session) execute(ctx context.Context) error {
+	s.started, s.unwrittenFile = time.Now(), s.unwrittenName()
+	if isDelivered, err := s.deliverUnwritten(ctx); isDelivered || err != nil {
+		return err
+	}
 	run := func(ctx context.Context) error {
 		s.layout.begin()
 		if err := s.submit(ctx); err != nil {
@@ -122,6 +129,7 @@ func (s *session) watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 		if err != nil || !needsRerun {
 			return runs, err
 		}
+		s.unwrittenFile = "" // it does not cover the missed files
 		if err := s.submit(ctx); err != nil {
 			return runs, err
 		}
@@ -135,6 +143,7 @@ func (s *session) finish(ctx context.Context, runs []sheaf.RunSummary) error {
 		s.conn.SetLast(runs[i].RunStub)
 	}
 	endErr := s.conn.NoteEnd()
+	endErr = errors.Join(endErr, s.keepOutputs(ctx, runs))
 	err := s.layout.finish(ctx, runs)
 	if s.keepsRuns() && ctx.Err() == nil {
 		endErr = errors.Join(endErr, s.pipeline.PruneEarlierRuns(context.WithoutCancel(ctx), s.all))

@@ -20,9 +20,9 @@ import (
 // store stores standing jobs in order, after the cluster has checked all of them. With -now it also starts a run, and follows it.
 func (s *session) store(ctx context.Context) error {
 	p, client := s.pipeline, s.conn.Client()
-	if !p.IsSingle || pipeline.ListsDirectory(p.Jobs[0]) {
+	if !p.IsSingle {
 		reply, err := client.CheckStanding(ctx, p.Jobs...)
-		if err != nil && !p.IsSingle { // otherwise storing the job reports it, also on a cluster that cannot check
+		if err != nil {
 			return err
 		}
 		s.UI.WarnEscaped(reply.Warnings...)
@@ -30,6 +30,7 @@ func (s *session) store(ctx context.Context) error {
 	var stored []sheaf.Standing
 	var names []string
 	for _, job := range p.Jobs {
+		old, oldErr := client.Standing(ctx, job.Namespace, job.Name)
 		standing, err := client.PutStanding(ctx, *job)
 		if err != nil {
 			if len(stored) > 0 {
@@ -38,6 +39,9 @@ func (s *session) store(ctx context.Context) error {
 			return err
 		}
 		stored, names = append(stored, standing), append(names, job.Name)
+		if oldErr == nil && old.Version != standing.Version {
+			s.UI.Hintf("%s replaces version %d", job.Name, old.Version)
+		}
 		if s.Conn.Config().Region != s.selectedRegion {
 			s.warnDuplicateStanding(ctx, job)
 		}

@@ -8,8 +8,6 @@ type Style struct {
 	ShellDefaults bool
 	// InheritsVariables gives tasks the caller's variables. Otherwise they get only its PATH, and that only where its files are.
 	InheritsVariables bool
-	// SendsMissedFiles runs a job again with the files beside its jobspec that its tasks have looked for.
-	SendsMissedFiles bool
 	// AlwaysPipeline writes JOB/OUTPUT below -o, and prints a line for each job, also if the file has only one.
 	AlwaysPipeline bool
 	// AlwaysOwnsRuns ends the runs with the command also on a standing cluster.
@@ -35,7 +33,6 @@ var (
 	Shell = Style{
 		ShellDefaults:     true,
 		InheritsVariables: true,
-		SendsMissedFiles:  true,
 		AlwaysPipeline:    true,
 		AlwaysOwnsRuns:    true,
 		InterruptCode:     exit.Interrupted,

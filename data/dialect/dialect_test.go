@@ -75,12 +75,13 @@ func withHint(err error) string {
 
 // asRows returns how the rows differ from the table, and what was reported.
 func asRows(t *testing.T, s style, table [][]string, settings dialect.Settings) (problem, message string) {
-	o := rows.Options{Settings: settings, KeepBlank: true}
+	o := rows.Options{Settings: settings}
 	read, err := rows.Read(t.Context(), s.name(), bytes.NewReader(s.compress(s.text(table))), o)
 	if err != nil {
 		return "got an error, want the table", withHint(err)
 	}
 	got, warnings := read.Rows, read.Warnings
+	table = slices.DeleteFunc(slices.Clone(table), func(row []string) bool { return strings.TrimSpace(strings.Join(row, "")) == "" })
 	if all := slices.AppendSeq([][]string{got.Columns}, got.All()); !reflect.DeepEqual(all, table) {
 		problem = fmt.Sprintf("got  %q\nwant %q", all, table)
 	}

@@ -44,10 +44,11 @@ const (
 
 // Dir is an output directory of an attempt.
 type Dir struct {
-	Name   string // name of the output
-	Host   string // path on this host
-	Target string // path in the task; links may use it
-	Header int    // lines to record of each file; see [sheaf.File]
+	HasTables bool   `json:"has_tables,omitempty"` // see [ChecksTables]
+	Name      string // name of the output
+	Host      string // path on this host
+	Target    string // path in the task; links may use it
+	Header    int    // lines to record of each file; see [sheaf.File]
 }
 
 // Limits limits the outputs of an attempt.
@@ -210,9 +211,12 @@ func (h *collector) addFile(dirfd int, p, name string) error {
 			WithHint("let the task wait for all processes that it starts")
 	}
 	f := sheaf.File{Output: h.dir.Name, Path: p, Size: n, SHA256: sum, Mode: st.Mode & 0o777, Modified: modTime(&st)}
-	if h.dir.Header > 0 && n > 0 {
-		f.Header = Header(h.head, n, h.dir.Header, p)
+	if lines := h.dir.headerLines(p); lines > 0 && n > 0 {
+		f.Header = Header(h.head, n, lines, p)
 		f.NoNewline = LacksNewline(f.Header, h.tail)
+		if h.dir.HasTables {
+			omitRow(&f)
+		}
 	} else if n > 0 {
 		f.Header = parquetHeader(h.head)
 	}
@@ -268,7 +272,7 @@ func (h *collector) digest(fd int, size int64) (string, int64, error) {
 			break
 		}
 		h.hash.Write(h.buf[:k])
-		if h.dir.Header > 0 {
+		if h.dir.Header > 0 || h.dir.HasTables {
 			h.head = append(h.head, h.buf[:min(k, MaxHeader-len(h.head))]...)
 			h.tail = append(h.tail[:copy(h.tail, h.tail[max(len(h.tail)-TailSize, 0):])], h.buf[max(k-TailSize, 0):k]...)
 		} else if n == 0 {
@@ -354,4 +358,19 @@ func kindName(m fs.FileMode) string {
 
 func taskFault(class sheaf.Class, msg string, err error) error {
 	return class.New(msg).WithCause(err).WithField("output")
+}
+
+// headerLines returns how many lines of a file its manifest has.
+func (d Dir) headerLines(name string) int {
+	if d.HasTables && HasRows(name) {
+		return 1
+	}
+	return d.Header
+}
+
+// omitRow replaces a first line that can be no header by its line end, which keeps a manifest of JSON Lines small.
+func omitRow(f *sheaf.File) {
+	if e, lineEnd := Layout(f.Header); !MayHaveHeader(f.Path) && e.Width == 1 && lineEnd == '\n' && !IsBinary(f.Header) {
+		f.Header = "\n"
+	}
 }

@@ -32,7 +32,7 @@ type Latest struct {
 	Outputs   string        `json:"outputs"` // the directory that has a directory for each output, or the CAR file
 }
 
-// SetLatest makes latest.json name a run that [Finish] has published, unless it names one that was submitted later. It is idempotent, and
+// SetLatest makes latest.json name a run that [Finish] has published, unless it names a newer one. It is idempotent, and
 // may run concurrently.
 func SetLatest(ctx context.Context, p Destination, run sheaf.RunID, index uint64) error {
 	manifest := path.Join(string(run), ManifestName)
@@ -54,7 +54,7 @@ func SetLatest(ctx context.Context, p Destination, run sheaf.RunID, index uint64
 	}
 	err = update(ctx, p, LatestName, append(data, '\n'), func(current []byte) error {
 		other, err := decodeLatest(current)
-		if err == nil && cmp.Or(other.Submitted.Compare(own.Submitted), cmp.Compare(other.Index, index)) > 0 {
+		if err == nil && other.isNewer(own) {
 			return ErrStale
 		}
 		return err
@@ -66,6 +66,15 @@ func SetLatest(ctx context.Context, p Destination, run sheaf.RunID, index uint64
 		return dir.linkCurrent(ctx)
 	}
 	return nil
+}
+
+// isNewer orders the runs of one job by their dates, and otherwise by their submission.
+func (l Latest) isNewer(other Latest) bool {
+	own, others := sheaf.Submission{Params: l.Params, Time: l.Submitted}, sheaf.Submission{Params: other.Params, Time: other.Submitted}
+	if l.Job == other.Job && (own.HasLaterDate(others) || others.HasLaterDate(own)) {
+		return own.HasLaterDate(others)
+	}
+	return cmp.Or(l.Submitted.Compare(other.Submitted), cmp.Compare(l.Index, other.Index)) > 0
 }
 
 func decodeLatest(data []byte) (l Latest, _ error) {

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -48,6 +49,38 @@ func TestLatest(t *testing.T) {
 	}
 	if hidden, _ := filepath.Glob(dir + "/.*"); len(hidden) > 0 {
 		t.Errorf("got %q, want no hidden files", hidden)
+	}
+}
+
+// TestBackfillKeepsLatest: a run for 2024-03-10 is submitted on that day, and another one a day later.
+func TestBackfillKeepsLatest(t *testing.T) {
+	submitted := time.Date(2024, 3, 10, 12, 0, 0, 0, time.UTC)
+	for name, c := range map[string]struct{ firstDay, job, day, want string }{
+		"a backfill":           {"2024-03-10", "j", "2024-03-01", "r0"},
+		"the same day again":   {"2024-03-10", "j", "2024-03-10", "r1"},
+		"the next day":         {"2024-03-10", "j", "2024-03-11", "r1"},
+		"another job":          {"2024-03-10", "k", "2024-03-01", "r1"},
+		"no date":              {"2024-03-10", "j", "all", "r1"},
+		"a date in the future": {"2042-03-10", "j", "2024-03-11", "r1"},
+	} {
+		runs := []Input{{Run: "r0", Job: "j", Submitted: submitted, Params: &sheaf.Params{"day": c.firstDay}},
+			{Run: "r1", Job: c.job, Submitted: submitted.Add(24 * time.Hour), Params: &sheaf.Params{"day": c.day}}}
+		for _, order := range [][]int{{0, 1}, {1, 0}} {
+			dir := t.TempDir()
+			for _, i := range order {
+				p, in := openDestination(t, dir), runs[i]
+				in.Attempt, in.Manifest, in.Dir = 1, strings.NewReader(""), t.TempDir()
+				_, err := Write(t.Context(), p, in)
+				err = errors.Join(err, Finish(t.Context(), p, in.Run, 1, ""), SetLatest(t.Context(), p, in.Run, uint64(i)))
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			data, _ := os.ReadFile(filepath.Join(dir, LatestName))
+			if latest, err := decodeLatest(data); err != nil || string(latest.Run) != c.want {
+				t.Errorf("%s, ending in the order %v: got %s (%v), want %s", name, order, latest.Run, err, c.want)
+			}
+		}
 	}
 }
 

@@ -71,3 +71,15 @@ func (s Source) prefix(ctx context.Context) (prefix []byte) {
 	})
 	return prefix
 }
+
+// CheckHeaderStated rejects a table that has several pieces, if only the first would have the names of its columns.
+func CheckHeaderStated(ctx context.Context, s Source, rule Rule) error {
+	if rule.NoHeader {
+		return nil
+	}
+	if line := UnsetHeader(ctx, s, rule); line != "" {
+		return sheaf.Invalid.Errorf("its first line %.60q looks like a header, which only the first piece would have", line).
+			WithField("split.header").WithHint("write header = 1 (-header 1) to repeat it in each piece, or header = 0 if it is a row")
+	}
+	return nil
+}

@@ -35,6 +35,8 @@ type Rule struct {
 	Digests   bool   // compute the digests of the pieces
 	MaxPieces int    // of a file; 0 is unlimited
 
+	NoHeader bool // a Header of 0 is stated
+
 	dialect.Settings // for CSV
 
 	// detected is the dialect of a file that is irregular: see [Cut]. Of other kinds than CSV it has only the line end.

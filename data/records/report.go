@@ -39,8 +39,6 @@ type Report struct {
 	dialectWarnings []string // about the first file that has any
 	ambiguousFiles  int      // how many files have any
 
-	unsetHeader string // the warning about the first such file
-
 	binaryFiles   int
 	binaryExample string
 
@@ -60,17 +58,6 @@ func (r *Report) NoteDialect(name string, warnings []string) {
 		for _, w := range warnings {
 			r.dialectWarnings = append(r.dialectWarnings, fmt.Sprintf("%q: %s", name, strings.ReplaceAll(w, "\n", "; ")))
 		}
-	}
-}
-
-// UnsetHeaderWarning begins the warning about a result of [UnsetHeader].
-const UnsetHeaderWarning = "only the first piece has what looks like the header"
-
-// NoteUnsetHeader adds the result of [UnsetHeader].
-func (r *Report) NoteUnsetHeader(name, line string) {
-	if line != "" && r.unsetHeader == "" {
-		r.unsetHeader = fmt.Sprintf("%s of %q, %.60q, so a program may take a record of the others for it; "+
-			"to repeat it, set header (-header) to its number of lines", UnsetHeaderWarning, name, line)
 	}
 }
 
@@ -104,9 +91,6 @@ func (r *Report) Warnings() []string {
 	w := slices.Clone(r.dialectWarnings)
 	if r.ambiguousFiles > 1 {
 		w = append(w, fmt.Sprintf("the dialect of %d files is in doubt; only the first is named", r.ambiguousFiles))
-	}
-	if r.unsetHeader != "" {
-		w = append(w, r.unsetHeader)
 	}
 	if r.binaryFiles > 0 {
 		w = append(w, fmt.Sprintf("tasks get %s as raw bytes, not as records: %s; "+

@@ -44,14 +44,12 @@ func (n *Numbering) Number(index int) int {
 	return index + 1 + n.gaps[before-1].skipped
 }
 
-// isBlank reports whether a row of size bytes has no value. Values that end with NUL bytes come from a program, and all count.
+// isBlank reports whether a row has no value. Values that end with NUL bytes come from a program, and all count.
 // So do spaces in a string of JSON.
-func (r *reader) isBlank(row [][]byte, size int) bool {
+func (r *reader) isBlank(row [][]byte) bool {
 	switch {
 	case r.options.Null:
 		return false
-	case r.options.KeepBlank:
-		return size == 0 && !r.objects
 	case r.objects:
 		return !slices.ContainsFunc(row, func(v []byte) bool { return len(v) > 0 })
 	}
@@ -62,25 +60,12 @@ func isBlankRow(row [][]byte) bool {
 	return !slices.ContainsFunc(row, func(v []byte) bool { return len(bytes.TrimSpace(v)) > 0 })
 }
 
-// endBlankRows accounts for the blank rows before a row of so many columns. Those at the end of a table never count.
-func (r *reader) endBlankRows(columns int) error {
-	count := r.blank
-	if count == 0 {
-		return nil
+// endBlankRows accounts for the blank rows before a row. Those at the end of a table never count.
+func (r *reader) endBlankRows() {
+	if r.blank > 0 {
+		r.numbers.Skip(r.out.Count, r.blank)
+		r.blank = 0
 	}
-	r.blank = 0
-	if !r.options.KeepBlank {
-		r.numbers.Skip(r.out.Count, count)
-		return nil
-	}
-	r.warnBlank(r.firstBlank)
-	empty := make([][]byte, columns)
-	for range count {
-		if err := r.pack(empty); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // spacing records how the values of a column begin. Empty values do not count.
@@ -113,29 +98,14 @@ func (r *reader) warnLeadingSpaces() {
 	}
 }
 
-// warnBlank names the first line whose blank row gets a task. The warning is shared with [reader.warnTrailingSpace], and comes once.
-func (r *reader) warnBlank(line int64) {
-	r.warnInvisible(fmt.Sprintf("line %d is blank, and gets a task\nif it should get none, delete it", line))
-}
-
 // warnTrailingSpace names the first line with a value that ends with a space, which an editor does not show.
 func (r *reader) warnTrailingSpace(line int64, row [][]byte) {
 	if r.hasInvisible || r.objects || r.options.Null || !slices.ContainsFunc(row, endsWithSpace) { // the latter two are deliberate
 		return
 	}
-	if isBlankRow(row) {
-		r.warnBlank(line)
-		return
-	}
-	r.warnInvisible(fmt.Sprintf("line %d has a value that ends with a space, and its task gets that too\n"+
+	r.hasInvisible = true
+	r.warn(fmt.Sprintf("line %d has a value that ends with a space, and its task gets that too\n"+
 		"if it is not part of the value, remove it from the file", line))
-}
-
-func (r *reader) warnInvisible(text string) {
-	if !r.hasInvisible {
-		r.hasInvisible = true
-		r.warn(text)
-	}
 }
 
 func endsWithSpace(value []byte) bool {

@@ -73,7 +73,7 @@ func (o *objectReader) line(line int64, text []byte) error {
 	if len(o.row) > maxColumns {
 		return o.longRow(line)
 	}
-	if len(names) < len(o.row) && !o.isBlank(o.row, 0) {
+	if len(names) < len(o.row) && !o.isBlank(o.row) {
 		o.noteOmitted(line)
 	}
 	return o.add(line, o.row)

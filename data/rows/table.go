@@ -36,7 +36,6 @@ type Options struct {
 	dialect.Settings      // if one is set, a file of any name is a table with separators
 	NoHeader         bool // the first row has values; the columns are called 1, 2 and so on
 	Null             bool // values end with NUL bytes, not with lines
-	KeepBlank        bool // blank rows between others count, as they do in the rows of a jobspec
 
 	// NullFlag is the caller's flag for Null, which errors suggest. It is empty if there is none.
 	NullFlag string
@@ -105,8 +104,7 @@ type reader struct {
 	block    []byte    // rows that are not in out.Packed yet
 	size     int       // of out.Packed
 
-	firstBlank   int64 // the line of the first of those blank rows
-	hasInvisible bool  // a warning has named a blank line or a trailing space
+	hasInvisible bool // a warning has named a trailing space
 }
 
 func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
@@ -227,10 +225,7 @@ func (r *reader) add(line int64, row [][]byte) error {
 			return r.notText(line, i, v)
 		}
 	}
-	if r.isBlank(row, size) {
-		if r.blank == 0 {
-			r.firstBlank = line
-		}
+	if r.isBlank(row) {
 		r.blank++
 		return nil
 	}
@@ -242,9 +237,7 @@ func (r *reader) add(line int64, row [][]byte) error {
 		e.Class, e.Limit = sheaf.TooLarge, fmt.Sprintf("%d rows", sheaf.MaxPartitions)
 		return e
 	}
-	if err := r.endBlankRows(len(row)); err != nil {
-		return err
-	}
+	r.endBlankRows()
 	r.noteSpaces(row)
 	r.warnTrailingSpace(line, row)
 	return r.pack(row)

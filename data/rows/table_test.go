@@ -52,8 +52,6 @@ func TestRead(t *testing.T) {
 		"no header": {"runs.csv", "x,1\ny,2\n", Options{NoHeader: true}, []string{"1", "2"},
 			[][]string{{"x", "1"}, {"y", "2"}}},
 		"empty rows": {"runs.csv", ",\na,b\n1,2\n,\n , \n,,\n3,4\n\n\n", Options{}, ab, [][]string{{"1", "2"}, {"3", "4"}}},
-		"empty rows in a jobspec": {"runs.csv", "a,b\n1,2\n,\n3,4\n,\n", Options{KeepBlank: true}, ab,
-			[][]string{{"1", "2"}, {"", ""}, {"3", "4"}}},
 		"optional names": {"t.jsonl", `{"a":1}` + "\n" + `{"b":2,"a":3}` + "\n{}\n" + `{"a":null}` + "\n" + `{"b":4}`, Options{}, ab,
 			[][]string{{"1", ""}, {"3", "2"}, {"", "4"}}},
 		"a string of spaces": {"t.jsonl", `{"a":" ","b":""}` + "\n" + `{"a":1,"b":2}`, Options{}, ab, [][]string{{" ", ""}, {"1", "2"}}},
@@ -267,9 +265,8 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// TestInvisibleValuesAreReported: a date with a space at its end, and a blank line, each became a task without a word.
+// TestInvisibleValuesAreReported: a date with a space at its end is reported. A blank line is skipped.
 func TestInvisibleValuesAreReported(t *testing.T) {
-	jobspec := Options{KeepBlank: true}
 	for _, tt := range []struct {
 		file, text string
 		options    Options
@@ -277,15 +274,15 @@ func TestInvisibleValuesAreReported(t *testing.T) {
 	}{
 		{"t.txt", "a\nb \nc \n", Options{}, "line 2 has a value that ends with a space"},
 		{"t.txt", "a\r\nb\u00a0\r\n", Options{}, "line 2 has a value that ends with a space"},
-		{"t.csv", "x,y\na,b\nc\t,d\n", jobspec, "line 3 has a value that ends with a space"},
-		{"t.txt", "a\n\n\nb \n", jobspec, "line 2 is blank"},
-		{"t.txt", "a\n  \nb\n", jobspec, "line 2 is blank"},
-		{"t.txt", "a \n\nb\n", jobspec, "line 1 has a value that ends with a space"},
-		{"t.txt", "a\nb\n\n\n", jobspec, ""},
+		{"t.csv", "x,y\na,b\nc\t,d\n", Options{}, "line 3 has a value that ends with a space"},
+		{"t.txt", "a\n\n\nb \n", Options{}, "line 4 has a value that ends with a space"},
+		{"t.txt", "a\n  \nb\n", Options{}, ""},
+		{"t.txt", "a \n\nb\n", Options{}, "line 1 has a value that ends with a space"},
+		{"t.txt", "a\nb\n\n\n", Options{}, ""},
 		{"t.txt", "a\n\n  \nb c\n", Options{}, ""},
 		{"t.txt", "a \x00b\x00", Options{Null: true}, ""},
-		{"t.jsonl", `{"a": "b "}`, jobspec, ""},
-		{"t.csv", "x,y\na,\"b\n\"\n", jobspec, ""},
+		{"t.jsonl", `{"a": "b "}`, Options{}, ""},
+		{"t.csv", "x,y\na,\"b\n\"\n", Options{}, ""},
 	} {
 		table, err := Read(t.Context(), tt.file, strings.NewReader(tt.text), tt.options)
 		if err != nil {

@@ -75,7 +75,9 @@ func (c *collector) add(e *sheaf.Entry) error {
 	if matched, nfc := c.matcher.match(e.Path); matched {
 		c.match(e, nfc)
 	} else if isUnfollowedLink(e.Kind) && c.rule.Descend(e.Path) {
-		c.diag.recordSkippedLink(e)
+		c.skipLink(e)
+	} else if c.rule.SkipsAsHidden(e.Path, e.Kind == sheaf.EntryDir) {
+		c.diag.skipped.add(e.Path)
 	}
 	if len(c.open) == 0 {
 		c.flush()
@@ -98,8 +100,12 @@ func (c *collector) addToOpenDir(e *sheaf.Entry) {
 			c.diag.recordNested(e.Path, dir.path)
 		}
 	case sheaf.EntryDirLink: // staging keeps it if its target is in the same atom
-		if e.Link == "" || !sheaf.PathWithin(path.Join(c.rule.inputs[e.Input].Mount, e.Link), dir.path) {
-			c.diag.dirLinks.add(e.Path)
+		switch target := path.Join(c.rule.inputs[e.Input].Mount, e.Link); {
+		case e.Link != "" && sheaf.PathWithin(target, dir.path):
+		case sheaf.PathWithin(e.Path, target): // its own ancestor; without Link, see skipLink
+			c.diag.secondNames.add(e.Path)
+		default:
+			c.err = c.rule.linkError(e)
 		}
 	default:
 		c.err = c.rule.badEntryError(e, dir.path)
@@ -126,7 +132,7 @@ func (c *collector) acceptsKind(kind sheaf.EntryKind) bool {
 func (c *collector) match(e *sheaf.Entry, nfc bool) {
 	switch {
 	case e.Kind == sheaf.EntryDirLink, isUnfollowedLink(e.Kind) && !c.rule.files: // its target may be a directory
-		c.diag.recordSkippedLink(e)
+		c.skipLink(e)
 		return
 	case e.Kind == sheaf.EntryDir && !c.rule.dirs:
 		c.diag.otherKind.add(e.Path)
@@ -150,8 +156,6 @@ func (c *collector) match(e *sheaf.Entry, nfc bool) {
 	}
 	if !a.Dir && isAppleDouble(e.Path) {
 		c.diag.macOS.add(e.Path)
-	} else if c.rule.isHidden(e) {
-		c.diag.hidden.add(e.Path)
 	}
 	c.matched++
 	c.queue = append(c.queue, a)

@@ -142,7 +142,8 @@ func (c *combination) compileOver(r *Rule, o *sheaf.Over, path string, byKey boo
 	if index < 0 {
 		return nil, invalid(path+".input", fmt.Sprintf("there is no input %q", o.Input), "name an input of the job that is not broadcast")
 	}
-	leaf := &selector{rule: &Rule{dots: r.dots, inputs: r.inputs[index : index+1], field: path, onlyInput: int32(index)}}
+	leaf := &selector{rule: &Rule{dots: r.dots, confirmsSkipping: r.confirmsSkipping, inputs: r.inputs[index : index+1], field: path,
+		onlyInput: int32(index)}}
 	err := relocateErrors(path, leaf.rule.setGlob(r.inputs[index].Mount, o.Glob, o.Match))
 	leaf.rule.inputs = r.inputs
 	switch {

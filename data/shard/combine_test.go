@@ -76,7 +76,8 @@ func TestCombinations(t *testing.T) {
 			"2(/a/1.x /b/2 /a/2.x) 2(/a/1.x /b/2 /a/2.y)"},
 		{"group of a join", combine("group", combine("join", a, b), b), 1, "2(/a/2.x /b/2 /a/2.y /b/2 /b/2) | 3(/b/3)"},
 	} {
-		shards, stats, err := split(twoInputs, sheaf.Split{Combine: &c.combine, BatchSize: c.batch}, list, 3)
+		rule := sheaf.Split{Combine: &c.combine, BatchSize: c.batch, GroupRest: sheaf.GroupRestDrop}
+		shards, stats, err := split(twoInputs, rule, list, 3)
 		if err != nil {
 			t.Errorf("%s: %v", c.name, err)
 			continue
@@ -86,6 +87,30 @@ func TestCombinations(t *testing.T) {
 		}
 		if stats.Partitions != len(shards) || stats.Listed != int64(len(list)) {
 			t.Errorf("%s: got %+v, want %d partitions and %d entries", c.name, stats, len(shards), len(list))
+		}
+	}
+}
+
+func TestFirstBlockOfAJoinNeedsPartners(t *testing.T) {
+	list := slices.Concat(tree(0, "/a/", "/a/1"), tree(1, "/b/", "/b/1", "/b/2"))
+	few, many := leaf("a", "/*", "^/(.)"), leaf("b", "/*", "^/(.)")
+	for name, c := range map[string]struct {
+		combine                sheaf.Combine
+		rest, wantErr, warning string
+	}{
+		"a missing partner": {combine: combine("join", many, few), wantErr: `no partner for 1 path of its first block: "/b/2"`},
+		"within a cross":    {combine: combine("cross", leaf("a", "/", ""), combine("join", many, few)), wantErr: `"/b/2"`},
+		"all have partners": {combine: combine("join", many, many)},
+		"a catalogue":       {combine: combine("join", few, many), warning: `1 path has no partner in the join, and no task: "/b/2"`},
+		"outer":             {combine: combine("join", outer(many), few)},
+		"dropped":           {combine: combine("join", many, few), rest: sheaf.GroupRestDrop},
+	} {
+		_, stats, err := split(twoInputs, sheaf.Split{Combine: &c.combine, BatchSize: 1, GroupRest: c.rest}, list, 9)
+		if (err != nil) != (c.wantErr != "") || err != nil && !strings.Contains(err.Error(), c.wantErr) {
+			t.Errorf("%s: got %v, want the error %q", name, err, c.wantErr)
+		}
+		if got := strings.Join(stats.Warnings, "\n"); got != c.warning {
+			t.Errorf("%s: got the warnings %q, want %q", name, got, c.warning)
 		}
 	}
 }
@@ -176,11 +201,13 @@ func TestEmptyCombination(t *testing.T) {
 		{combine("join", leaf("a", "/*", "(.)$"), leaf("b", "/[0-9]", "(.)$")), "split.combine", `input "a" has 1 key such as "1"`},
 		{combine("join", leaf("a", "/*", "([0-9])"), leaf("b", "/*", "([0-9])")), "split.combine.of[1].over.key", "/b/x"},
 	} {
-		_, _, err := split(twoInputs, sheaf.Split{Combine: &c.combine, BatchSize: 1}, list, 9)
+		rule := sheaf.Split{Combine: &c.combine, BatchSize: 1, GroupRest: sheaf.GroupRestDrop}
+		_, _, err := split(twoInputs, rule, list, 9)
 		if e := userError(err); e == nil || e.Field != c.field || !strings.Contains(e.Error(), c.wantText) {
 			t.Errorf("%#v, want %q at %s", err, c.wantText, c.field)
 		}
-		shards, _, err := split(twoInputs, sheaf.Split{Combine: &c.combine, BatchSize: 1, AllowEmpty: true}, list, 9)
+		rule.AllowEmpty = true
+		shards, _, err := split(twoInputs, rule, list, 9)
 		if strings.HasSuffix(c.field, "key") != (err != nil) || len(shards) > 0 {
 			t.Errorf("with allow_empty: got %v, %v, want no shards, and an error only about a key", shards, err)
 		}
@@ -380,7 +407,7 @@ func TestCombinationsFollowTheModel(t *testing.T) {
 			return
 		}
 		rule := sheaf.Split{Combine: &c, BatchSize: rapid.IntRange(1, 9).Draw(t, "batch"), AllowEmpty: true,
-			Stable: rapid.Bool().Draw(t, "stable")}
+			Stable: rapid.Bool().Draw(t, "stable"), GroupRest: sheaf.GroupRestDrop}
 		compiled, err := Compile(&sheaf.Job{Inputs: twoInputs, Split: &rule})
 		if err != nil {
 			t.Fatal(err)

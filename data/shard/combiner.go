@@ -25,6 +25,7 @@ type combiner struct {
 	collectors []*collector
 	stack      []Atom             // the current tuple
 	sorted     map[*expr][]string // keys of joins and groups, filled when needed
+	unused     sample             // matches of the later blocks of joins that have no partner
 }
 
 // leafSet has the atoms of one over.
@@ -77,6 +78,9 @@ func (t *combiner) finish() (numDropped int64, err error) {
 				WithField(s.rule.field+".key").WithHintf("it sees paths below the mount, as in %q; correct it, or narrow the glob",
 				s.rule.relativeToBase(s.unmatched.first[0]))
 		}
+	}
+	if err := t.checkPartners(t.root); err != nil {
+		return 0, err
 	}
 	n := t.count(t.root, "")
 	if err := t.checkSize(n); err != nil {

@@ -2,11 +2,9 @@ package shard
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
-	"github.com/sheaf-run/agent/sheaf/glob"
 )
 
 // maxExamples is how many paths a message gives as examples.
@@ -46,13 +44,11 @@ type diagnostics struct {
 	files         sample
 	dirs          sample
 	unexamined    sample // names whose kind the source has not looked up, because they cannot match
-	dirLinks      sample // links to directories that match or may contain matches; they are not followed
-	escapingLinks sample // links out of the source whose targets may match or contain matches
-	danglingLinks sample // likewise, but their targets are missing
+	secondNames   sample // links to directories whose files are taken anyway
 	otherKind     sample // matched, but of a kind that the rule excludes
 	normalized    sample // matched only in NFC form
 	macOS         sample // matched macOS metadata
-	hidden        sample // see isHidden
+	skipped       sample // hidden names that a wildcard would otherwise match
 	archived      sample // matched, or inside a matched directory, and in an archive storage class
 	nestedMatches sample // matches inside a matched directory
 	nestingDir    string // the first of these directories
@@ -76,43 +72,10 @@ func (s *diagnostics) recordUsed(e *sheaf.Entry) {
 	}
 }
 
-// recordSkippedLink records a link that may lead to a directory which matches or contains matches.
-func (s *diagnostics) recordSkippedLink(e *sheaf.Entry) {
-	switch e.Kind {
-	case sheaf.EntryEscape:
-		s.escapingLinks.add(e.Path)
-	case sheaf.EntryDangling:
-		s.danglingLinks.add(e.Path)
-	default:
-		s.dirLinks.add(e.Path)
-	}
-}
-
 // isAppleDouble reports whether a file name is that of macOS metadata, which macOS writes next to files on foreign
 // disks and in archives.
 func isAppleDouble(file string) bool {
 	return strings.HasPrefix(file[strings.LastIndexByte(file, '/')+1:], "._")
-}
-
-// isHidden reports whether a match has a name with a leading dot that neither its mount, the base nor the glob spells out.
-func (r *Rule) isHidden(e *sheaf.Entry) bool {
-	if !strings.Contains(e.Path, "/.") {
-		return false
-	}
-	start := len(r.base)
-	if e.Input >= 0 {
-		start = max(start, len(r.inputs[e.Input].Mount))
-	}
-	for name := range strings.SplitSeq(e.Path[min(start, len(e.Path)):], "/") {
-		spells := func(s glob.Segment) bool {
-			return s.Match(name) && slices.ContainsFunc(s.Starts(), func(start string) bool { return strings.HasPrefix(start, ".") })
-		}
-		if strings.HasPrefix(name, ".") &&
-			!slices.ContainsFunc(r.glob.Patterns, func(p []glob.Segment) bool { return slices.ContainsFunc(p, spells) }) {
-			return true
-		}
-	}
-	return false
 }
 
 func (s *diagnostics) recordNested(path, dir string) {
@@ -139,19 +102,14 @@ func (s *diagnostics) warnings(numDropped int64) []string {
 		s.rule.base, strings.Join(s.rule.inputsOutsideBase, ", "))
 	add(s.nestedMatches.n, "%s inside matched directories and included with them: %s in %q",
 		pluralize(s.nestedMatches.n, "match is", "matches are"), &s.nestedMatches, s.nestingDir)
-	add(s.dirLinks.n, "%s not followed: %s; clusters follow none, and a local pipeline none that forms a cycle or leads to its results "+
-		"or state; if tasks need the files, make their directory an input",
-		pluralize(s.dirLinks.n, "link to a directory was", "links to directories were"), &s.dirLinks)
-	add(s.escapingLinks.n, "%s not followed: %s; make the target an input of its own, or copy it into this one",
-		pluralize(s.escapingLinks.n, "link out of the source was", "links out of the source were"), &s.escapingLinks)
-	add(s.danglingLinks.n, "%s skipped: %s; restore the target, or remove the link",
-		pluralize(s.danglingLinks.n, "dangling link was", "dangling links were"), &s.danglingLinks)
+	add(s.secondNames.n, "%s ignored, because the glob takes the same files by their own names: %s",
+		pluralize(s.secondNames.n, "link to a directory was", "links to directories were"), &s.secondNames)
 	add(s.normalized.n, "%s by the composed (NFC) form of the name, not byte for byte: %s",
 		pluralize(s.normalized.n, "path was matched", "paths were matched"), &s.normalized)
-	add(s.macOS.n, "%s macOS metadata, not data: %s; a glob such as /**/[!.]* excludes them",
+	add(s.macOS.n, "%s macOS metadata, not data: %s; skip_hidden = true excludes them",
 		pluralize(s.macOS.n, "matched file is", "matched files are"), &s.macOS)
-	add(s.hidden.n, "%s hidden or in a hidden directory: %s; to exclude them, write [!.]* for * in the glob, "+
-		"and {,[!.]*/,[!.]*/[!.]*/} for **/ (up to 2 levels)", pluralize(s.hidden.n, "match is", "matches are"), &s.hidden)
+	add(s.skipped.n, "%s skipped, as in a shell: %s; write skip_hidden = false to take them, or true to confirm",
+		pluralize(s.skipped.n, "hidden name was", "hidden names were"), &s.skipped)
 	add(s.archived.n, "%s archived and cannot be read unless restored: %s; use aws s3api restore-object, or a glob that excludes them",
 		pluralize(s.archived.n, "object is", "objects are"), &s.archived)
 	if s.rule.warnOfDirs {
@@ -193,18 +151,12 @@ func (s *diagnostics) emptyError(numDropped int64) error {
 		e.Msg = fmt.Sprintf("%s matched %s, and group_by %q put none of them into a group",
 			s.pattern(), pluralize(numDropped, "path", "paths"), s.rule.groupBy)
 		e.Hint = `correct group_by, which sees paths below the base as in "/2022/a.jpg", or set group_rest = "keep"`
-	case s.dirLinks.n > 0:
-		e.Msg = fmt.Sprintf("%s matched nothing but %s, which %s not followed: %s",
-			s.pattern(), pluralize(s.dirLinks.n, "link to a directory", "links to directories"), isAre(s.dirLinks.n), &s.dirLinks)
-		e.Hint = "add the linked directory as an input of its own"
-	case s.escapingLinks.n > 0:
-		e.Msg = fmt.Sprintf("%s matched nothing, and %s not followed: %s", s.pattern(),
-			pluralize(s.escapingLinks.n, "link out of the source was", "links out of the source were"), &s.escapingLinks)
-		e.Hint = "correct the glob, or set the source to a copy without links: cp -RLp SOURCE COPY"
-	case s.danglingLinks.n > 0:
-		e.Msg = fmt.Sprintf("%s matched nothing, and %s skipped: %s", s.pattern(),
-			pluralize(s.danglingLinks.n, "dangling link was", "dangling links were"), &s.danglingLinks)
-		e.Hint = "restore the target, or correct the glob"
+	case s.secondNames.n > 0:
+		e.Msg = fmt.Sprintf("%s matched nothing, and ignored %s: %s",
+			s.pattern(), pluralize(s.secondNames.n, "link to a directory", "links to directories"), &s.secondNames)
+	case s.skipped.n > 0:
+		e.Msg = fmt.Sprintf("%s matched nothing, and skipped the hidden %s", s.pattern(), &s.skipped)
+		e.Hint = "write skip_hidden = false to take them; or " + e.Hint
 	case s.otherKind.n > 0:
 		kind, other := "files", "directories"
 		if s.rule.dirs {
@@ -228,13 +180,6 @@ func (s *diagnostics) emptyError(numDropped int64) error {
 			e.Hint
 	}
 	return e
-}
-
-func isAre(n int64) string {
-	if n == 1 {
-		return "is"
-	}
-	return "are"
 }
 
 // pluralize returns a number with its noun.

@@ -52,6 +52,7 @@ func TestSplitSettingsOverRegions(t *testing.T) {
 		"Combine Rows Sweep Listed", // rejected at submission
 		"BasePath AllowEmpty",       // ListingJob, CheckRegions
 		"BatchSize MaxBytes Stable", // limits, which still hold
+		"TakesHidden NoHeader",      // as SkipHidden and Header
 		"Match GroupRest Each Records Header Separator Quotes Stdin SkipHidden SkipDotfiles", // apply to each file separately
 	} {
 		for name := range strings.FieldsSeq(fields) {

@@ -35,6 +35,8 @@ type Rule struct {
 	groupRest         string // one of sheaf.GroupRest…
 	allowEmpty        bool
 	dots              glob.Dots
+	confirmsSkipping  bool     // skip_hidden is stated, so hidden names need no warning
+	withHidden        *Rule    // the same with wildcards that match them; nil without such a warning
 	inputsOutsideBase []string // inputs outside the base
 
 	field       string // its field in the job
@@ -82,12 +84,13 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 	}
 	r := &Rule{
 		inputs: job.WithoutBroadcasts().Inputs, batch: s.BatchSize, maxBytes: int64(s.MaxBytes), partitions: s.Partitions, stable: s.Stable,
-		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, dots: dots(s), field: "split", onlyInput: everyInput,
+		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, dots: dots(s), confirmsSkipping: s.SkipHidden,
+		field: "split", onlyInput: everyInput,
 	}
 	if s.Columns() != nil || s.Rows != nil {
 		return r, userErrors(checkValues(s), checkListed(job))
 	}
-	err := errors.Join(checkListed(job), checkEach(s), r.checkBatching(), r.setGroups(s.GroupBy))
+	err := errors.Join(checkListed(job), checkEach(s), r.checkBatching(), r.setGroups(s.GroupBy, s.Combine != nil))
 	if s.Each && !s.Batched() {
 		r.batch = 1
 	}
@@ -99,8 +102,6 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 	case len(r.inputs) == 0:
 		return r, userErrors(invalid("split", "split has nothing to split: all inputs of the job are broadcast",
 			"leave out broadcast for the input whose files to divide, or write count instead of split"), err)
-	case s.Combine != nil && s.SkipHidden:
-		return r, userErrors(err, invalid("split.skip_hidden", "skip_hidden applies only to the glob of a split", "remove it"))
 	case s.Combine != nil:
 		return r, userErrors(err, r.compileCombination(job))
 	}
@@ -134,6 +135,7 @@ func (r *Rule) setGlob(base, globText, match string) (err error) {
 	if err := errors.Join(baseErr, r.setMatch(match)); err != nil {
 		return err
 	}
+	r.compileWithHidden(match)
 	return r.setPatterns()
 }
 
@@ -284,7 +286,7 @@ func tooManyPartitions(field, msg string) error {
 }
 
 // setGroups sets the expression whose captures are the key.
-func (r *Rule) setGroups(expr string) error {
+func (r *Rule) setGroups(expr string, isCombined bool) error {
 	switch r.groupRest {
 	case "":
 		r.groupRest = sheaf.GroupRestError
@@ -293,7 +295,7 @@ func (r *Rule) setGroups(expr string) error {
 		return invalid("split.group_rest", fmt.Sprintf("group_rest is %q", r.groupRest), `write "error", "keep" or "drop"`)
 	}
 	if expr == "" {
-		if r.groupRest != sheaf.GroupRestError {
+		if r.groupRest != sheaf.GroupRestError && (!isCombined || r.groupRest != sheaf.GroupRestDrop) {
 			return invalid("split.group_rest", "group_rest is set without group_by", "add group_by, or leave group_rest out")
 		}
 		return nil

@@ -11,15 +11,16 @@ import (
 )
 
 // tree returns a listing. "path" is a file whose size is the length of its name, "path=9" one of 9 bytes, "path/" a
-// directory, and "path@kind" any other entry. Parent directories are added.
+// directory, and "path@kind" or "path@kind:target" any other entry. Parent directories are added.
 func tree(input int32, paths ...string) []sheaf.Entry {
 	kinds := map[string]sheaf.EntryKind{"dirlink": sheaf.EntryDirLink, "escape": sheaf.EntryEscape, "dangling": sheaf.EntryDangling,
-		"fifo": sheaf.EntryFIFO, "socket": sheaf.EntrySocket, "device": sheaf.EntryDevice}
+		"fifo": sheaf.EntryFIFO, "socket": sheaf.EntrySocket, "device": sheaf.EntryDevice, "outdir": sheaf.EntryEscape}
 	all := map[string]sheaf.Entry{}
 	for _, p := range paths {
 		e := sheaf.Entry{Path: p, Input: input, Kind: sheaf.EntryFile, MTime: 7}
 		if path, kind, ok := strings.Cut(p, "@"); ok {
-			e.Path, e.Kind = path, kinds[kind]
+			kind, e.Link, _ = strings.Cut(kind, ":")
+			e.Path, e.Kind, e.MayBeDir = path, kinds[kind], kind == "outdir"
 		} else if path, size, ok := strings.Cut(p, "="); ok {
 			e.Path = path
 			fmt.Sscan(size, &e.Size)
@@ -141,8 +142,7 @@ func TestSplitRules(t *testing.T) {
 			"1 match is inside"},
 		{"nested alternatives", oneInput, sheaf.Split{Glob: "/{d,d/e}/*.txt", BatchSize: 9}, plain, "/in/d/e/y.txt /in/d/x.txt", ""},
 		{"cleaned", oneInput, sheaf.Split{Glob: "//./d//*.txt", BatchSize: 9}, plain, "/in/d/x.txt", ""},
-		{"dots and case", oneInput, sheaf.Split{Glob: "/*", BatchSize: 9}, tree(0, "/in/.a", "/in/A", "/in/a"), "/in/.a /in/A /in/a",
-			"1 match is hidden"},
+		{"dots and case", oneInput, sheaf.Split{Glob: "/*", BatchSize: 9}, tree(0, "/in/.a", "/in/A", "/in/a"), "/in/.a /in/A /in/a", ""},
 		{"case counts", oneInput, sheaf.Split{Glob: "/a", BatchSize: 9}, tree(0, "/in/A", "/in/a"), "/in/a", ""},
 		{"siblings that sort around a directory's content", oneInput, sheaf.Split{Glob: "/*", BatchSize: 1},
 			tree(0, "/in/a/x", "/in/a-b/y", "/in/a.txt", "/in/a0", "/in/a/z/z"), "/in/a/ | /in/a-b/ | /in/a.txt | /in/a0", ""},
@@ -180,12 +180,16 @@ func TestSplitRules(t *testing.T) {
 			tree(0, "/in/a1", "/in/a2", "/in/a3", "/in/b1"), "a: /in/a1 /in/a2 | a: /in/a3 | b: /in/b1", ""},
 		{"groups and partitions", oneInput, sheaf.Split{Glob: "/**", GroupBy: "^/(.)", Partitions: 3},
 			tree(0, "/in/a1=9", "/in/a2=9", "/in/b1=1", "/in/b2=1"), "a: /in/a1 | a: /in/a2 | b: /in/b1 /in/b2", ""},
-		{"links to directories are not followed", oneInput, sheaf.Split{Glob: "/*", BatchSize: 9}, tree(0, "/in/a", "/in/l@dirlink"),
-			"/in/a", `1 link to a directory was not followed: "/in/l"`},
-		{"links to directories that may hold matches", oneInput, sheaf.Split{Glob: "/**/*.csv", BatchSize: 9},
-			tree(0, "/in/1/a.csv", "/in/2@dirlink"), "/in/1/a.csv", `1 link to a directory was not followed: "/in/2"`},
-		{"links out of the source that may hold matches", oneInput, sheaf.Split{Glob: "/*/*.csv", BatchSize: 9}, tree(0, "/in/1/a.csv",
-			"/in/2@escape", "/in/3@escape"), "/in/1/a.csv", `2 links out of the source were not followed: "/in/2", "/in/3"`},
+		{"a link to a matched directory", oneInput, sheaf.Split{Glob: "/*", BatchSize: 9}, tree(0, "/in/a/x", "/in/l@dirlink:a"),
+			"/in/a/", `1 link to a directory was ignored, because the glob takes the same files by their own names: "/in/l"`},
+		{"a link to an ancestor", oneInput, sheaf.Split{Glob: "/*/*/*", BatchSize: 9}, tree(0, "/in/a/b/x", "/in/a/up@dirlink:."),
+			"/in/a/b/x", `1 link to a directory was ignored`},
+		{"a link to an ancestor of a matched directory", oneInput, sheaf.Split{Glob: "/*"}, tree(0, "/in/a/x", "/in/a/up@dirlink:."),
+			"/in/a/", `1 link to a directory was ignored`},
+		{"a link to a directory with matches", oneInput, sheaf.Split{Glob: "/**/*.csv", BatchSize: 9},
+			tree(0, "/in/1/a.csv", "/in/2@dirlink:1"), "/in/1/a.csv", `1 link to a directory was ignored`},
+		{"links to other files out of the source", oneInput, sheaf.Split{Glob: "/*/*.csv", BatchSize: 9}, tree(0, "/in/1/a.csv",
+			"/in/2@escape", "/in/3@escape"), "/in/1/a.csv", ""},
 		{"links that can hold none", oneInput, sheaf.Split{Glob: "/1/*.csv", BatchSize: 9},
 			tree(0, "/in/1/a.csv", "/in/2@escape", "/in/3@dirlink"), "/in/1/a.csv", ""},
 		{"unmatched entries may be of any kind", oneInput, sheaf.Split{Glob: "/*.txt", BatchSize: 9},
@@ -197,7 +201,16 @@ func TestSplitRules(t *testing.T) {
 		{"without what macOS adds", oneInput, sheaf.Split{Glob: "/**/[!.]*.csv", BatchSize: 9},
 			tree(0, "/in/__MACOSX/._a.csv", "/in/a.csv"), "/in/a.csv", ""},
 		{"hidden matches", oneInput, sheaf.Split{Glob: "/**/*.csv", BatchSize: 9}, tree(0, "/in/.a.csv", "/in/.d/a.csv", "/in/a.csv"),
-			"/in/.a.csv /in/.d/a.csv /in/a.csv", `2 matches are hidden or in a hidden directory: "/in/.a.csv", "/in/.d/a.csv"`},
+			"/in/.a.csv /in/.d/a.csv /in/a.csv", ""},
+		{"no wildcard matches a leading dot", oneInput, sheaf.Split{Glob: "/**/*.csv", SkipDotfiles: true},
+			tree(0, "/in/.a.csv", "/in/.d/a.csv", "/in/a.csv"), "/in/a.csv",
+			`2 hidden names were skipped, as in a shell: "/in/.a.csv", "/in/.d"`},
+		{"skipping is confirmed", oneInput, sheaf.Split{Glob: "/**/*.csv", SkipDotfiles: true, SkipHidden: true},
+			tree(0, "/in/.a.csv", "/in/.d/a.csv", "/in/a.csv"), "/in/a.csv", ""},
+		{"hidden names that nobody means", oneInput, sheaf.Split{Glob: "/**/*.csv", SkipDotfiles: true},
+			tree(0, "/in/.DS_Store", "/in/.git/a.csv", "/in/.venv/a.csv", "/in/a.csv"), "/in/a.csv", ""},
+		{"a matched directory stays whole", oneInput, sheaf.Split{Glob: "/*", SkipDotfiles: true}, tree(0, "/in/d/.zarray"), "/in/d/", ""},
+		{"a dot in the glob", oneInput, sheaf.Split{Glob: "/.*", SkipDotfiles: true}, tree(0, "/in/.a", "/in/b"), "/in/.a", ""},
 		{"without hidden matches", oneInput, sheaf.Split{Glob: "{,[!.]*/,[!.]*/[!.]*/}[!.]*.csv", BatchSize: 9},
 			tree(0, "/in/.a.csv", "/in/.d/a.csv", "/in/a.csv", "/in/d/.e/a.csv", "/in/d/e/a.csv"), "/in/a.csv /in/d/e/a.csv", ""},
 		{"hidden names that are spelled out", oneInput, sheaf.Split{Glob: "/.d/.*", BasePath: "/in/.b", BatchSize: 9},
@@ -252,10 +265,18 @@ func TestSplitRejects(t *testing.T) {
 			[]string{"takes files only", "1 other path", `"/in/d"`}},
 		{"files where directories are meant", sheaf.Split{Glob: "/a*/"}, plain, "split.match",
 			[]string{"takes directories only", `"/in/a.txt"`}},
-		{"only links to directories", sheaf.Split{Glob: "/l*"}, tree(0, "/in/l@dirlink"), "split.glob",
+		{"only links to directories", sheaf.Split{Glob: "/l*"}, tree(0, "/in/a/x", "/in/l@dirlink:a"), "split.glob",
 			[]string{"link to a directory", `"/in/l"`}},
-		{"only links out of the source", sheaf.Split{Glob: "/*/"}, tree(0, "/in/README", "/in/l@escape"), "split.glob",
+		{"only links out of the source", sheaf.Split{Glob: "/*/"}, tree(0, "/in/README", "/in/l@outdir"), "split.glob",
 			[]string{"link out of the source", `"/in/l"`}},
+		{"a link that may hide matches", sheaf.Split{Glob: "/*/*.csv"}, tree(0, "/in/1/a.csv", "/in/2@outdir"), "split.glob",
+			[]string{`"/in/2" is a link out of the source, and files of the job may be behind it`}},
+		{"a dangling link that may hide matches", sheaf.Split{Glob: "/**/*.csv"}, tree(0, "/in/1/a.csv", "/in/2@dangling"), "split.glob",
+			[]string{`"/in/2" is a dangling link`}},
+		{"a link out of a matched directory", sheaf.Split{Glob: "/*"}, tree(0, "/in/a/x", "/in/b/l@dirlink:a"), "split.glob",
+			[]string{`"/in/b/l" is a link to a directory`}},
+		{"only hidden matches", sheaf.Split{Glob: "/*", SkipDotfiles: true}, tree(0, "/in/.a"), "split.glob",
+			[]string{`skipped the hidden "/in/.a"`}},
 		{"all dropped", sheaf.Split{Glob: "/*", GroupBy: "(9)", GroupRest: "drop"}, plain, "split.group_by",
 			[]string{"matched 3 paths", "none of them into a group"}},
 		{"in no group", sheaf.Split{Glob: "/**", GroupBy: "^/(d)/"}, plain, "split.group_by",

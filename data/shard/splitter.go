@@ -97,6 +97,9 @@ func (s *Splitter) Finish() (Stats, error) {
 	for _, c := range s.collectors {
 		s.totals.Warnings = append(s.totals.Warnings, c.diag.warnings(numDropped)...)
 	}
+	if combined, ok := s.out.(*combiner); ok {
+		s.totals.Warnings = append(s.totals.Warnings, combined.warnings()...)
+	}
 	return s.totals, nil
 }
 

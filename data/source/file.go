@@ -23,6 +23,7 @@ type fileSource struct {
 	dir           rootDir
 	config        Config
 	access        access
+	leftOut       []string // those of the config that exist below the root, relative to it
 	unfollowed    []string // those of the config that do not contain the root, with links resolved
 	findLinkOut   sync.Once
 	hasLinkOut    bool

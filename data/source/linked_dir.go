@@ -32,9 +32,12 @@ func (s *fileSource) outsideFile(name string) (host string, info fs.FileInfo) {
 	return host, info
 }
 
-// FollowsLinkOut reports whether a mount of the root would differ from the listing: a link leads out of the root, or is listed as a
-// directory. It looks once.
+// FollowsLinkOut reports whether a mount of the root would differ from the listing: a link leads out of the root, or the listing leaves out
+// a result. It looks once.
 func (s *fileSource) FollowsLinkOut() bool {
+	if len(s.leftOut) > 0 {
+		return true
+	}
 	s.findLinkOut.Do(func() {
 		_ = filepath.WalkDir(s.realPath, func(host string, e fs.DirEntry, err error) error { // returns no error
 			if !s.config.FollowLinks || s.hasLinkOut {
@@ -45,8 +48,6 @@ func (s *fileSource) FollowsLinkOut() bool {
 				if _, err := s.resolve(name); errors.Is(err, errEscape) {
 					_, info := s.outsideFile(name)
 					s.hasLinkOut = info != nil
-				} else {
-					_, s.hasLinkOut = s.LinkedDir(name)
 				}
 			}
 			return nil
@@ -62,15 +63,17 @@ func (s *fileSource) outsideStat(name string) fileStat {
 	case info != nil && info.IsDir() && (s.closesCycle(name, host) || s.leadsToOwnFiles(name)):
 		return fileStat{kind: sheaf.EntryDirLink}
 	case info != nil && s.leadsToOwnFiles(name):
-		return fileStat{kind: sheaf.EntryEscape}
+		return fileStat{kind: sheaf.EntryEscape, isToFile: true}
 	case info != nil:
 		return newFileStat(info)
-	case s.config.FollowDirLinks && s.access.user == 0:
-		if _, err := os.Stat(filepath.Join(s.realPath, name)); err != nil && !errors.Is(err, fs.ErrPermission) {
-			return fileStat{kind: sheaf.EntryDangling}
-		}
+	case s.access.user != 0: // its tasks may not learn about other files
+		return fileStat{kind: sheaf.EntryEscape}
 	}
-	return fileStat{kind: sheaf.EntryEscape}
+	info, err := os.Stat(filepath.Join(s.realPath, name))
+	if s.config.FollowDirLinks && err != nil && !errors.Is(err, fs.ErrPermission) {
+		return fileStat{kind: sheaf.EntryDangling}
+	}
+	return fileStat{kind: sheaf.EntryEscape, isToFile: err == nil && !info.IsDir()}
 }
 
 // closesCycle reports whether host, the directory that name leads to, contains a directory on the way to name.
@@ -118,5 +121,17 @@ func (s *fileSource) readAnyDir(name string, scratch []byte) (*dirListing, error
 		return nil, err
 	}
 	defer func() { _ = dir.Close() }() // only read
-	return readRootDir(dir, "", func(link string) fileStat { return s.followLink(joinPath(name, link)) })
+	l, err = readRootDir(dir, "", func(link string) fileStat { return s.followLink(joinPath(name, link)) })
+	if err != nil || s.config.MayFollow == nil || sheaf.PathWithin(host, s.realPath) {
+		return l, err
+	}
+	for i := range l.items { // the link may not bring a file that a link of its own could not
+		if item := &l.items[i]; !s.config.MayFollow(s.realPath, filepath.Join(host, l.name(i))) {
+			item.fileStat = fileStat{kind: sheaf.EntryEscape, isToFile: item.kind != sheaf.EntryDir}
+		}
+	}
+	return l, nil
 }
+
+// LeavesOut reports whether the directory at rel is one of [Config.LeftOut].
+func (s *fileSource) LeavesOut(rel string) bool { return slices.Contains(s.leftOut, rel) }

@@ -33,10 +33,12 @@ func (l *dirListing) dropAside() {
 
 // fileStat has the file attributes that listings need. Kind 0 is a link.
 type fileStat struct {
-	kind  sheaf.EntryKind
-	size  int64
-	mtime int64
-	state uint64 // key of its inodeState
+	kind     sheaf.EntryKind
+	isLink   bool // a directory in the root that is reached by a link
+	isToFile bool // a link out of the root whose target is no directory
+	size     int64
+	mtime    int64
+	state    uint64 // key of its inodeState
 }
 
 // joinPath returns the path of a name in a directory; "" is the root.

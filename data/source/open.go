@@ -38,7 +38,11 @@ func Open(rawURL string, cfg Config) (Source, error) {
 func OpenInput(in sheaf.Input, cfg Config) (Source, error) {
 	switch {
 	case !in.Latest:
-		return Open(in.Source, cfg)
+		src, err := Open(in.Source, cfg)
+		if files, ok := src.(*fileSource); ok && in.ByContent {
+			return contentSource{files}, nil
+		}
+		return src, err
 	case cfg.Published == nil:
 		return nil, sheaf.Unsupported.New("published results cannot be read here")
 	}
@@ -128,6 +132,11 @@ func openFile(path string, cfg Config) (Source, error) {
 	default:
 		return nil, sheaf.Invalid.Errorf("source %s is neither a directory nor a file", strconv.Quote(path)).WithField("source").
 			WithHint("name a directory, or one file")
+	}
+	for _, result := range cfg.LeftOut {
+		if dir, err := filepath.EvalSymlinks(result); err == nil && dir != realPath && sheaf.PathWithin(dir, realPath) {
+			s.leftOut = append(s.leftOut, strings.TrimPrefix(dir[len(realPath):], "/"))
+		}
 	}
 	for _, own := range cfg.Unfollowed {
 		own = resolveLinks(own)

@@ -93,6 +93,10 @@ type Scope struct {
 	// that would have to fetch another entry lists only its path, with the kind 0.
 	Needs func(path string) bool
 
+	// TakesAnyway reports whether the caller gets the files behind a link to a directory without it, so that a source which could follow it
+	// lists a link. Both paths are relative to the root. nil means that it gets all below Below.
+	TakesAnyway func(link, target string) bool
+
 	// SkipClosed lists a subdirectory without content if tasks cannot enter it either. Otherwise it is an error.
 	SkipClosed bool
 
@@ -142,10 +146,12 @@ type Config struct {
 	FollowLinks bool
 	// MayFollow, if set, restricts that. Its arguments have no links.
 	MayFollow func(root, target string) bool
-	// FollowDirLinks extends FollowLinks to directories. It is for the agent of a local pipeline, which has no other nodes.
+	// FollowDirLinks extends FollowLinks to directories.
 	FollowDirLinks bool
 	// Unfollowed has the absolute paths of a local pipeline's results and state. Links that lead into or above them are not followed.
 	Unfollowed []string
+	// LeftOut has the absolute paths of the directories with the results of a local command. The sources around them do not list them.
+	LeftOut []string
 
 	// Published reads the inputs with latest. It may be nil.
 	Published Published

@@ -34,11 +34,11 @@ func (s *fileSource) followLink(name string) fileStat {
 	case err != nil:
 		return fileStat{kind: sheaf.EntryDangling}
 	case st.kind == sheaf.EntryDir:
-		if _, followed := s.LinkedDir(name); !followed {
+		if _, st.isLink = s.LinkedDir(name); !st.isLink {
 			st.kind = sheaf.EntryDirLink
 		}
 	case s.leadsToOwnFiles(name):
-		return fileStat{kind: sheaf.EntryEscape}
+		return fileStat{kind: sheaf.EntryEscape, isToFile: true}
 	}
 	return st
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -16,6 +17,8 @@ type Tree struct {
 	Stamp func(path string) bool
 	// Needs is [Scope.Needs] for all walks, with absolute paths.
 	Needs func(path string) bool
+	// TakesAnyway is [Scope.TakesAnyway] for all walks, with absolute paths.
+	TakesAnyway func(link, target string) bool
 	// SkipClosed is [Scope.SkipClosed] for all walks.
 	SkipClosed bool
 	// Prefix, if set, returns [Scope.Prefix] for the directory of a mount.
@@ -107,6 +110,11 @@ func (t *Tree) Walk(ctx context.Context, descend func(dir string) bool, yield fu
 		case descend == nil || descend(s.path):
 			scope := Scope{Descend: t.relativeFilter(s.input, descend), Stamp: t.relativeFilter(s.input, t.Stamp),
 				Needs: t.relativeFilter(s.input, t.Needs), SkipClosed: t.SkipClosed}
+			if mount := t.inputs[s.input].Mount; t.TakesAnyway != nil {
+				scope.TakesAnyway = func(link, target string) bool {
+					return t.TakesAnyway(path.Join(mount, link), path.Join(mount, target))
+				}
+			}
 			if t.Prefix != nil {
 				scope.Prefix = t.Prefix(t.inputs[s.input].Mount)
 			}

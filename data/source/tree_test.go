@@ -237,6 +237,7 @@ func TestHostileTree(t *testing.T) {
 		{"/loop", `"/in/loop" is a dangling link`},
 		{"/pipe", `"/in/pipe" is a FIFO`},
 		{"/**", `"/in/dangling" is a dangling link`},
+		{"/**/*.txt", `"/in/dangling" is a dangling link, and files of the job may be behind it`},
 		{"/", `goes with the matched directory "/in"`},
 	} {
 		_, _, err := splitInputs(t.Context(), inputs, sheaf.Split{Glob: c.glob, BatchSize: 1})
@@ -245,7 +246,7 @@ func TestHostileTree(t *testing.T) {
 			t.Errorf("glob %q: got %v, want Invalid with %q", c.glob, err, c.names)
 		}
 	}
-	shards, stats, err := splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/**/*.txt", BatchSize: 9})
+	shards, stats, err := splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/{,d/}*.txt", BatchSize: 9})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -257,10 +258,10 @@ func TestHostileTree(t *testing.T) {
 	if !slices.Equal(got, want) || shards[0].Data[2].Atoms[0].Identity != shards[0].Data[0].Atoms[0].Identity {
 		t.Errorf("got %q, %+v, want %q, and the link with its target's identity", got, stats, want)
 	}
-	shards, stats, err = splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/*/", BatchSize: 9})
-	skipped := []string{`"/in/d/round"`, `"/in/escape"`, `"/in/dangling", "/in/loop"`}
+	shards, stats, err = splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/d/**", BatchSize: 9})
+	skipped := []string{`"/in/d/round"`}
 	if err != nil || len(shards) != 1 || !slices.EqualFunc(stats.Warnings, skipped, strings.Contains) {
-		t.Errorf("got %v, %+v, %v, want one shard and warnings about %s", shards, stats, err, skipped)
+		t.Errorf("got %v, %+v, %v, want one shard and a warning about %s", shards, stats, err, skipped)
 	}
 }
 

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -30,7 +32,12 @@ const (
 func walk(ctx context.Context, s *fileSource, scope Scope, yield func([]sheaf.Entry) error) error {
 	w := &walker{source: s, descend: scope.Descend, stamp: scope.Stamp, yield: yield, scratch: make([]byte, direntBufferSize)}
 	w.wake.L, w.skipClosed = &w.mu, scope.SkipClosed
-	w.root = newDirNode(scope.Below)
+	w.root, w.takesAnyway = newDirNode(scope.Below), scope.TakesAnyway
+	if w.takesAnyway == nil {
+		w.takesAnyway = func(_, target string) bool {
+			return sheaf.PathWithin(path.Join("/", target), path.Join("/", scope.Below))
+		}
+	}
 	w.unread = append(w.unread, w.root)
 
 	var readers sync.WaitGroup
@@ -69,7 +76,8 @@ type walker struct {
 	yield   func([]sheaf.Entry) error
 	scratch []byte // of the caller; each reader has its own
 
-	skipClosed bool
+	skipClosed  bool
+	takesAnyway func(link, target string) bool
 
 	mu        sync.Mutex
 	wake      sync.Cond  // signals work, free read-ahead capacity, or the stop
@@ -126,7 +134,18 @@ func (w *walker) load(n *dirNode, scratch []byte) {
 		return
 	}
 	n.dropAside()
+	if leftOut := w.source.leftOut; len(leftOut) > 0 {
+		n.items = slices.DeleteFunc(n.items, func(e dirEntry) bool {
+			return slices.Contains(leftOut, joinPath(n.path, n.names[e.off:e.off+e.len]))
+		})
+	}
 	for i := range n.items {
+		if item := &n.items[i]; item.isLink {
+			link := joinPath(n.path, n.name(i))
+			if w.takesAnyway(link, w.source.linkTarget(link)) {
+				item.kind = sheaf.EntryDirLink
+			}
+		}
 		if n.items[i].kind != sheaf.EntryDir {
 			continue
 		}
@@ -222,7 +241,7 @@ func (w *walker) addEntry(ctx context.Context, dir, name string, st *fileStat) e
 	}
 	w.paths = append(w.paths, name...)
 	w.ends = append(w.ends, len(w.paths))
-	e := sheaf.Entry{Kind: st.kind}
+	e := sheaf.Entry{Kind: st.kind, MayBeDir: st.kind == sheaf.EntryEscape && !st.isToFile}
 	if st.kind == sheaf.EntryFile {
 		e.Size, e.MTime = st.size, st.mtime
 	} else if st.kind == sheaf.EntryDirLink {

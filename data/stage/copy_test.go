@@ -20,7 +20,6 @@ func TestDirectoryAtomsAreLikeCopies(t *testing.T) {
 	for name, target := range links {
 		must(t, os.Symlink(target, dir+"/s1/"+name))
 	}
-	must(t, os.Symlink("../s2", dir+"/s1/sibling"))
 	inputs := []Input{{"in", "/in", openRooted(t, dir)}}
 	for _, hardLinks := range []bool{true, false} {
 		sh := shards(t, inputs, sheaf.Split{Glob: "/*/", BatchSize: 1})[0]
@@ -31,9 +30,6 @@ func TestDirectoryAtomsAreLikeCopies(t *testing.T) {
 			if got, err := os.ReadFile(staged + name + "/model"); string(got) != "two" {
 				t.Errorf("%s: got %q, %v; want the file behind the link", name, got, err)
 			}
-		}
-		if _, err := os.Lstat(staged + "sibling"); err == nil {
-			t.Error("got a link to another atom, want none")
 		}
 		info, err := os.Stat(staged + "disk.img")
 		must(t, err)

@@ -136,7 +136,9 @@ func (input *inputDir) walk(fd int, dir string, depth int, fn func(dirFD int, di
 	}
 	for {
 		entries, err := f.ReadDir(nameBatch)
-		entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.IsDir() && workdir.IsSkipped(e.Name()) }) // as splits do
+		entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { // as splits do
+			return e.IsDir() && (workdir.IsSkipped(e.Name()) || input.in.leavesOut(joinPath(dir, e.Name())))
+		})
 		for _, e := range entries {
 			if err := fn(rd, dir, e); err != nil {
 				return err

@@ -71,6 +71,12 @@ func (in Input) linkedDir(rel string) (host string, ok bool) {
 	return "", false
 }
 
+// leavesOut reports whether the directory at rel has the command's own result, and so is no part of the input.
+func (in Input) leavesOut(rel string) bool {
+	s, ok := in.Source.(interface{ LeavesOut(string) bool })
+	return ok && s.LeavesOut(rel)
+}
+
 // isClosed reports whether rel is a directory that is listed without content, because tasks cannot enter it.
 func (in Input) isClosed(rel string) bool {
 	s, ok := in.Source.(interface{ IsClosed(string) bool })
@@ -316,8 +322,9 @@ func (l *layout) stageAtom(inputs []sheaf.Input, a *sheaf.Atom) error {
 	for _, loc := range locations {
 		input := l.inputs[loc.Input]
 		h.addParents(loc.Path)
+		_, hasTags := input.in.Source.(interface{ HasTags() })
 		switch {
-		case loc.Rel == "" && input.root == "" || input.fetcher() != nil:
+		case loc.Rel == "" && input.root == "" || input.fetcher() != nil || hasTags:
 			if err := l.stageListing(input, loc.Rel, h); err != nil {
 				return err
 			}

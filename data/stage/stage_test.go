@@ -125,7 +125,7 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 		writeFile(t, fmt.Sprintf("%s/f%d", two, i), fmt.Sprint("two", i))
 	}
 	must(t, os.Symlink("../d0/f0", one+"/d1/link"))
-	must(t, os.Symlink(one+"/d0", one+"/d1/dirlink"))
+	must(t, os.Symlink(one+"/d0", one+"/dirlink"))
 	writeFile(t, two+"/bad\xff\nname", "b")
 	inputs := []Input{{"one", "/in/one", openRooted(t, one)}, {"two", "/in/two", openRooted(t, two)}}
 	rootless := []Input{{"one", "/in/one", rootlessSource{inputs[0].Source.(source.Source)}},
@@ -144,8 +144,8 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 		{split("/in/two", "/bad*", 1), []string{"/in/two/bad\xff\nname=b"}},
 		{split("/in/one", "/", 1),
 			[]string{
-				"/in/one/d0/f0=one0 /in/one/d0/f1=one1 /in/one/d1/dirlink->../d0 " +
-					"/in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0",
+				"/in/one/d0/f0=one0 /in/one/d0/f1=one1 " +
+					"/in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0 /in/one/dirlink->d0",
 			}},
 	} {
 		for _, links := range []bool{true, false} {

@@ -23,6 +23,7 @@ const rescanFactor = 50
 
 // Watch detects changes to mounts that many executions share. Its methods may be called concurrently.
 type Watch struct {
+	origin  *Watch // of the files to which the mounts have hard links, or nil
 	mounts  []Mount
 	entries map[string]entryState // by path in the tree
 
@@ -64,6 +65,29 @@ func NewWatch(mounts []Mount, areWritable bool) (*Watch, error) {
 	}
 	w.subscribe(dirs) // the first check scans, and finds changes before this point
 	return w, nil
+}
+
+// WatchLinks returns a watch for mounts with hard links to the files of w. It reads no file, and has w compare them after each write.
+func (w *Watch) WatchLinks(mounts []Mount) (*Watch, error) {
+	linked, err := NewWatch(mounts, false)
+	if err == nil {
+		linked.origin = w
+	}
+	return linked, err
+}
+
+// Move says that the mounts of [Watch.WatchLinks] were renamed.
+func (w *Watch) Move(mounts []Mount) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mounts = mounts
+}
+
+// scanNext makes the next check compare all entries.
+func (w *Watch) scanNext() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.nextScan = time.Time{}
 }
 
 // subscribe sets up inotify. If that fails, each check scans.
@@ -148,7 +172,10 @@ func (w *Watch) drainEvents() (dirty bool) {
 	if w.events == nil {
 		return true
 	}
-	complete := w.events.Read(func(inotify.Event) { dirty = true })
+	complete := w.events.Read(func(e inotify.Event) { dirty = dirty || w.origin == nil || e.Name != "" }) // a rename is no change
+	if w.origin != nil && (dirty || !complete) {
+		w.origin.scanNext()
+	}
 	return dirty || !complete
 }
 

@@ -40,6 +40,8 @@ type Source struct {
 	Key string
 	// Fixed reports that Key always has the same digest.
 	Fixed bool
+	// Moves reports that an earlier digest of Key must not stand in for its registry.
+	Moves bool
 	// Resolve finds the digest. It reads all of an archive into the store, and nothing of an image in a registry.
 	Resolve func(context.Context, content.Store) (*Image, error)
 }
@@ -73,7 +75,7 @@ func (f *Fetcher) Source(ref string, req *driverpb.PrepareRequest) (*Source, err
 	if pinned := req.GetPinnedDigest(); pinned != "" {
 		name, fixed = reference.TrimNamed(parsed).String()+"@"+pinned, true
 	}
-	return &Source{Key: name + " " + accessID(secret), Fixed: fixed,
+	return &Source{Key: name + " " + accessID(secret), Fixed: fixed, Moves: !fixed && isMoving(parsed),
 		Resolve: func(ctx context.Context, store content.Store) (*Image, error) {
 			return f.resolve(ctx, store, name, parsed.Name(), secret)
 		}}, nil

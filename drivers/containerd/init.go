@@ -32,7 +32,7 @@ var knownInits = []string{
 
 // addReaper has the driver's own PID 1 start the program of a container, unless the program is an init
 // itself.
-func addReaper(spec *specs.Spec, dir string) error {
+func addReaper(spec *specs.Spec, dir string, awaits bool) error {
 	p := spec.Process
 	program := reaper.Program()
 	if program == nil || slices.Contains(knownInits, path.Base(p.Args[0])) {
@@ -43,7 +43,7 @@ func addReaper(spec *specs.Spec, dir string) error {
 		return fmt.Errorf("write the container's init: %w", err)
 	}
 	spec.Mounts = append(spec.Mounts, bind(source, initPath, true))
-	p.Args = reaper.Args(initPath, supervisor.Candidates(p.Args[0], p.Env), p.Args)
+	p.Args = reaper.Args(initPath, supervisor.Candidates(p.Args[0], p.Env), p.Args, awaits)
 	if limit := spec.Linux.Resources.Pids; limit != nil {
 		*limit.Limit++ // PID 1 does not count against the program's limit
 	}

@@ -75,6 +75,7 @@ func (w *worker) runProgram(j *job) {
 	err := w.conn.Start(&supervisor.Program{
 		Args: w.template.args(e.conf), Env: append(env, w.deviceEnv...), Dir: e.dir,
 		UID: user.UID, GID: user.GID, Groups: user.AdditionalGids, AwaitBackground: e.start.GetAwaitBackground() && e.logs == nil,
+		BackgroundTimeoutMs: e.start.GetBackgroundTimeoutMs(),
 	}, stdout, stderr)
 	e.logs.Close() // so that the client sees their end
 	closeAll(out[1], errs[1])

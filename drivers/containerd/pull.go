@@ -60,7 +60,7 @@ func accessID(secret []byte) string {
 }
 
 // fromRegistry returns the node's copy of an image whose digest is known, and otherwise pulls it. During an outage a tag
-// falls back to the node's copy, if the warning about that reaches the user.
+// other than latest falls back to the node's copy, if the warning about that reaches the user.
 func (d *Driver) fromRegistry(
 	ctx context.Context, conn *client.Client, snapshotter, ref string, req *driverpb.PrepareRequest,
 ) (resolvedImage, error) {
@@ -93,7 +93,7 @@ func (d *Driver) fromRegistry(
 		if !ok {
 			return resolvedImage{}, err
 		}
-		if cached != nil && req.GetReportsWarning() {
+		if cached != nil && req.GetReportsWarning() && !isMoving(parsed) {
 			used := cached.Target().Digest.String()
 			return resolvedImage{image: cached, digest: used,
 				warning: fmt.Sprintf("it may be out of date: %v; using the node's copy of %s, %s",
@@ -113,6 +113,12 @@ func (d *Driver) fromRegistry(
 			return resolvedImage{}, err
 		}
 	}
+}
+
+// isMoving reports whether a reference has the tag latest, which is the default. The node's copy of such an image may be of any age.
+func isMoving(ref reference.Named) bool {
+	tagged, ok := ref.(reference.Tagged)
+	return ok && tagged.Tag() == "latest"
 }
 
 // parseReference parses the reference of an image, and checks the job's secret for its registry.

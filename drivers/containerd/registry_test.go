@@ -95,16 +95,21 @@ func (m *mockRegistry) seenLogins() []string {
 // push stores an image or index as app:1, and returns its reference.
 func (m *mockRegistry) push(desc remote.Taggable) string {
 	m.t.Helper()
+	return m.pushAs("/app:1", desc)
+}
+
+func (m *mockRegistry) pushAs(ref string, desc remote.Taggable) string {
+	m.t.Helper()
 	direct := httptest.NewServer(m.inner)
 	defer direct.Close()
-	tag, err := name.NewTag(direct.Listener.Addr().String() + "/app:1")
+	tag, err := name.NewTag(direct.Listener.Addr().String() + ref)
 	if err == nil {
 		err = remote.Push(tag, desc)
 	}
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	return m.host + "/app:1"
+	return m.host + ref
 }
 
 // failWith fails requests whose path has the given part.
@@ -197,6 +202,25 @@ func TestRegistryOutage(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestLatestNeedsItsRegistry: the node's copy of such an image may be of any age.
+func TestLatestNeedsItsRegistry(t *testing.T) {
+	for tag, fallsBack := range map[string]bool{"": false, ":latest": false, ":1": true} {
+		m, d, req := newRegistry(t, httptest.NewServer), driverWithoutRetries(), &driverpb.PrepareRequest{ReportsWarning: true}
+		ref := m.pushAs("/app"+tag, tinyImage(t, "app", runtime.GOARCH))
+		if got := prepareWith(t, d, ref, req); got.err != nil {
+			t.Fatal(got.err)
+		}
+		m.set("", failWith("/v2/", http.StatusBadGateway, ""))
+		if got := prepareWith(t, d, ref, req); (got.err == nil) != fallsBack {
+			t.Errorf("%s: got %v, want the node's copy = %t", ref, got.err, fallsBack)
+		}
+		source, err := new(containerd.Fetcher).Source(ref, req) // for the other runtimes
+		if err != nil || source.Moves == fallsBack {
+			t.Errorf("%s: got %+v, %v, want Moves = %t", ref, source, err, !fallsBack)
+		}
 	}
 }
 

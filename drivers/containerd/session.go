@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/internal/imageconfig"
+	"github.com/sheaf-run/agent/drivers/reaper"
 )
 
 // session is one Execute call.
@@ -88,7 +89,9 @@ func (s *session) handleCommand(c *driverpb.Command) {
 			return
 		}
 		isShared := e.start.GetShare() != ""
-		e.single = !isShared && e.start.GetAwaitBackground() || isShared && e.conf.WritableRoot // only a supervisor waits
+		// A reaper can wait only for its fixed time, but unlike a supervisor it outlives this process.
+		needsSupervisor := e.start.GetAwaitBackground() && e.start.GetBackgroundTimeoutMs() != reaper.Timeout.Milliseconds()
+		e.single = !isShared && needsSupervisor || isShared && e.conf.WritableRoot
 		e.single = e.single || e.start.GetShare() == e.id
 		if e.single {
 			body.Start.Share = e.id

@@ -39,7 +39,7 @@ func (t *template) newSpec(e *execution, dir string) (*specs.Spec, error) {
 	if err := addDevices(spec, start.GetDevices()); err != nil {
 		return nil, err
 	}
-	if err := addReaper(spec, dir); err != nil {
+	if err := addReaper(spec, dir, start.GetAwaitBackground()); err != nil {
 		return nil, err
 	}
 	return spec, chownMounts(e, spec.Process.User)

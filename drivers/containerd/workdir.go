@@ -39,6 +39,7 @@ func (t *template) resolveWorkDir(e *execution) error {
 		e.dir, e.imageDir = outputWorkDir, t.spec.Process.Cwd
 		mounts = append(mounts, &driverpb.Mount{Source: in.Output, Target: e.dir, Owned: e.conf.Shell})
 	}
+	mounts = append(mounts, in.DirsAt(e.dir)...)
 	if e.conf.Shell && e.dir == outputWorkDir { // a script may change its files, as with the other runtimes
 		e.start.Mounts, e.imageDir = mounts, ""
 		return in.CopyFiles(in.Output)

@@ -112,7 +112,7 @@ func (c cache) get(ctx context.Context, ref string, req *driverpb.PrepareRequest
 	defer func() { _ = rmtree.Tree(tmp) }() // otherwise a later download removes it
 	found, err := source.Resolve(ctx, store)
 	if err != nil {
-		if sheaf.ClassOf(err) == sheaf.Unavailable && req.GetReportsWarning() {
+		if sheaf.ClassOf(err) == sheaf.Unavailable && req.GetReportsWarning() && !source.Moves {
 			if img, openErr := c.open(last); openErr == nil {
 				return img, fmt.Sprintf("it may be out of date: %v; using the node's copy, %s", err, last), nil
 			}

@@ -85,7 +85,8 @@ func (c *container) resolve(likeContainerd bool) error {
 		addHostPath(p)
 	}
 	c.task = task{Argv: c.img.argv(c.conf), Env: c.environment(), Dir: dir}
-	return c.setMounts(slices.Concat(mounts, others, []*driverpb.Mount{{Source: self, Target: initPath, ReadOnly: true}}))
+	return c.setMounts(slices.Concat(mounts, others, in.DirsAt(dir),
+		[]*driverpb.Mount{{Source: self, Target: initPath, ReadOnly: true}}))
 }
 
 // setMounts checks and sorts the mounts.

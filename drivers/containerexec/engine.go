@@ -49,6 +49,7 @@ func (c *container) engineCommand(d *Driver) (*exec.Command, error) {
 		return nil, err
 	}
 	c.task.Supervise, c.task.AwaitBackground, c.task.MemoryLimit = true, c.Start.GetAwaitBackground(), c.MemoryLimit
+	c.task.BackgroundTimeoutMs = c.Start.GetBackgroundTimeoutMs()
 	if !d.Engine.IsPodman {
 		c.handleVolumes()
 	}

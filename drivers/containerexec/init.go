@@ -36,6 +36,7 @@ type task struct {
 	Mounts    []checkedMount
 	// Supervise keeps init as PID 1, where a program would ignore signals and reap no orphans.
 	Supervise, AwaitBackground bool
+	BackgroundTimeoutMs        int64
 
 	// The rest is for engines.
 	MemoryLimit int64

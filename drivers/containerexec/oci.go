@@ -44,6 +44,7 @@ func (c *container) ociCommand() (*exec.Command, error) {
 		runtime = append(runtime, "--cgroup-manager=disabled")
 	}
 	c.task.Supervise, c.task.AwaitBackground = true, c.Start.GetAwaitBackground()
+	c.task.BackgroundTimeoutMs = c.Start.GetBackgroundTimeoutMs()
 	preserved := strconv.Itoa(stdoutFD - controlFD + 1)
 	command, err := c.newCommand(slices.Concat(runtime, []string{"run", "--preserve-fds", preserved, "--bundle", c.privateDir, id}))
 	if err != nil {

@@ -1,17 +1,19 @@
 package containerexec
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"os/signal"
 	"path/filepath"
 	goruntime "runtime"
-	"slices"
 	"strconv"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/drivers/background"
 )
 
 // backgroundPoll is how often init checks whether the background processes of a program have ended.
@@ -41,7 +43,14 @@ func supervise(program string, t task, fds descriptors, driver *driverConn) (int
 		go driver.runMeter(t.MemoryLimit)
 	}
 	code := awaitExit(pid)
-	for t.AwaitBackground && hasSession(pid) {
+	waiting := background.Begin(t.BackgroundTimeoutMs, func(line string) { _, _ = os.Stderr.WriteString(line) })
+	for t.AwaitBackground {
+		left := findInSession(pid)
+		if left == 0 {
+			break
+		} else if waiting.HasExpired(left) {
+			return cmp.Or(code, background.ExitCode), nil
+		}
 		select {
 		case s := <-stopped:
 			return max(code, exitCode(s.(syscall.Signal))), nil // its files may be incomplete, so it has not succeeded
@@ -93,17 +102,19 @@ func awaitExit(pid int) int {
 	}
 }
 
-// hasSession reaps the orphans that have ended, and reports whether a session still has processes. Daemons have left it.
-func hasSession(session int) bool {
+// findInSession reaps the processes that have exited, and returns one of a session, or 0.
+func findInSession(session int) int {
 	for {
 		if ended, _ := unix.Wait4(-1, nil, unix.WNOHANG, nil); ended <= 0 {
 			break
 		}
 	}
 	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
-	return slices.ContainsFunc(processes, func(dir string) bool {
+	for _, dir := range processes {
 		pid, _ := strconv.Atoi(filepath.Base(dir))
-		id, err := unix.Getsid(pid)
-		return err != nil || id == session // one that is gone counts once more, because its children may be missing from the list
-	})
+		if id, err := unix.Getsid(pid); err != nil || id == session { // one that is gone counts once more: its children may be missing
+			return pid
+		}
+	}
+	return 0
 }

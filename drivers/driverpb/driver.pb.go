@@ -9,11 +9,12 @@
 package driverpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -533,7 +534,9 @@ type Mount struct {
 	NoSymlinks bool `protobuf:"varint,5,opt,name=no_symlinks,json=noSymlinks,proto3" json:"no_symlinks,omitempty"`
 	// The source is a directory that was made for this execution alone, and may have private files. The driver gives them to the task's
 	// user.
-	Owned         bool `protobuf:"varint,6,opt,name=owned,proto3" json:"owned,omitempty"`
+	Owned bool `protobuf:"varint,6,opt,name=owned,proto3" json:"owned,omitempty"`
+	// The target is relative, and an empty directory of the working directory. The source is an input.
+	IsDirectory   bool `protobuf:"varint,7,opt,name=is_directory,json=isDirectory,proto3" json:"is_directory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -610,6 +613,13 @@ func (x *Mount) GetOwned() bool {
 	return false
 }
 
+func (x *Mount) GetIsDirectory() bool {
+	if x != nil {
+		return x.IsDirectory
+	}
+	return false
+}
+
 // Start begins one execution. Config and env are expanded.
 type Start struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -639,8 +649,12 @@ type Start struct {
 	Tracing         *Tracing `protobuf:"bytes,25,opt,name=tracing,proto3" json:"tracing,omitempty"`                       // absent: the execution is not traced. Only the exec driver gets it
 	DiskBytes       int64    `protobuf:"varint,26,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"` // for a driver that gives the task space outside of work_dir and its mounts; 0: no limit
 	OomOffset       int32    `protobuf:"varint,27,opt,name=oom_offset,json=oomOffset,proto3" json:"oom_offset,omitempty"` // how far above the agent its processes score when the kernel runs out of memory; 0: the driver's default
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// An administrator has submitted the job. Only the exec driver gets it.
+	Administrator bool `protobuf:"varint,28,opt,name=administrator,proto3" json:"administrator,omitempty"`
+	// With await_background: the execution fails if processes are left after this time. 0: no limit.
+	BackgroundTimeoutMs int64 `protobuf:"varint,29,opt,name=background_timeout_ms,json=backgroundTimeoutMs,proto3" json:"background_timeout_ms,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Start) Reset() {
@@ -816,6 +830,20 @@ func (x *Start) GetDiskBytes() int64 {
 func (x *Start) GetOomOffset() int32 {
 	if x != nil {
 		return x.OomOffset
+	}
+	return 0
+}
+
+func (x *Start) GetAdministrator() bool {
+	if x != nil {
+		return x.Administrator
+	}
+	return false
+}
+
+func (x *Start) GetBackgroundTimeoutMs() int64 {
+	if x != nil {
+		return x.BackgroundTimeoutMs
 	}
 	return 0
 }
@@ -2240,7 +2268,7 @@ const file_driver_proto_rawDesc = "" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\fR\x05state\"+\n" +
 	"\x0fRecoverResponse\x12\x18\n" +
-	"\arunning\x18\x01 \x03(\tR\arunning\"\xa3\x01\n" +
+	"\arunning\x18\x01 \x03(\tR\arunning\"\xc6\x01\n" +
 	"\x05Mount\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
@@ -2248,7 +2276,8 @@ const file_driver_proto_rawDesc = "" +
 	"\x06secret\x18\x04 \x01(\bR\x06secret\x12\x1f\n" +
 	"\vno_symlinks\x18\x05 \x01(\bR\n" +
 	"noSymlinks\x12\x14\n" +
-	"\x05owned\x18\x06 \x01(\bR\x05owned\"\xc1\x05\n" +
+	"\x05owned\x18\x06 \x01(\bR\x05owned\x12!\n" +
+	"\fis_directory\x18\a \x01(\bR\visDirectory\"\x9b\x06\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +
@@ -2274,7 +2303,9 @@ const file_driver_proto_rawDesc = "" +
 	"\n" +
 	"disk_bytes\x18\x1a \x01(\x03R\tdiskBytes\x12\x1d\n" +
 	"\n" +
-	"oom_offset\x18\x1b \x01(\x05R\toomOffset\"o\n" +
+	"oom_offset\x18\x1b \x01(\x05R\toomOffset\x12$\n" +
+	"\radministrator\x18\x1c \x01(\bR\radministrator\x122\n" +
+	"\x15background_timeout_ms\x18\x1d \x01(\x03R\x13backgroundTimeoutMs\"o\n" +
 	"\aTracing\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12\x10\n" +
 	"\x03own\x18\x02 \x03(\fR\x03own\x12\x12\n" +

@@ -1,31 +1,31 @@
 package exec
 
 import (
-	"fmt"
 	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/drivers/background"
 	"github.com/sheaf-run/agent/drivers/proctree"
 	"github.com/sheaf-run/agent/internal/procstat"
 )
 
-const (
-	// maxBackgroundPoll bounds the delay until the end of a background process, or a Stop, is noticed.
-	maxBackgroundPoll = 50 * time.Millisecond
-	// backgroundNoticeDelay is the wait after which the user is told what it is for.
-	backgroundNoticeDelay = 5 * time.Second
-)
+// maxBackgroundPoll bounds the delay until the end of a background process, or a Stop, is noticed.
+const maxBackgroundPoll = 50 * time.Millisecond
 
 // awaitBackground forwards output after a program has exited, until its pipes are closed and its session is empty. A shell does not
-// wait for >(gzip > FILE), and killing that would truncate the file. It returns the signal of a Stop that cut the wait short, or 0.
-func (t *slot) awaitBackground(e *execution, c *child) syscall.Signal {
-	begin, reported := time.Now(), false
+// wait for >(gzip > FILE), and killing that would truncate the file. If a Stop or the timeout cuts the wait short, it returns the
+// status of a failure.
+func (t *slot) awaitBackground(e *execution, c *child) syscall.WaitStatus {
+	waiting := background.Begin(e.start.GetBackgroundTimeoutMs(), func(line string) {
+		if shell := t.session.driver.shell(); shell != nil && shell.OnBackground != nil {
+			shell.OnBackground(line)
+		}
+		t.sendLog(e, c, true, []byte(line))
+	})
 	for interval := time.Millisecond; ; interval = min(2*interval, maxBackgroundPoll) {
 		t.poll(e, c, 0)
 		pids := t.background(e, c)
@@ -36,14 +36,10 @@ func (t *slot) awaitBackground(e *execution, c *child) syscall.Signal {
 			}
 		}
 		if signal := e.stopSignal(); signal != 0 {
-			return signal
+			return syscall.WaitStatus(signal)
 		}
-		if !reported && time.Since(begin) > backgroundNoticeDelay {
-			reported = true
-			if shell := t.session.driver.shell(); shell != nil && shell.OnBackground != nil {
-				shell.OnBackground(backgroundNotice(pids))
-			}
-			t.sendLog(e, c, true, []byte(backgroundNotice(pids)))
+		if waiting.HasExpired(append(pids, 0)[0]) {
+			return background.ExitCode << 8
 		}
 		t.poll(e, c, int(interval.Milliseconds()))
 	}
@@ -82,15 +78,6 @@ func (t *slot) background(e *execution, c *child) []int {
 		}
 		return []int{orphan}
 	})
-}
-
-func backgroundNotice(pids []int) string {
-	what := "a daemon that has its stdout or stderr open"
-	if len(pids) > 0 {
-		name, _ := os.ReadFile("/proc/" + strconv.Itoa(pids[0]) + "/comm") // it may be gone
-		what = fmt.Sprintf("its background process %d, %q", pids[0], strings.TrimSpace(string(name)))
-	}
-	return "note: the command has exited, and the task waits for " + what + "\n"
 }
 
 // stopSignal returns the signal that a Stop has requested, or 0.

@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/mount"
 )
 
 // filesystem is what a program sees of files when the slot's thread forks it.
@@ -35,12 +39,17 @@ func (t *slot) openFilesystem(start *driverpb.Start, ownDir string) (*filesystem
 			return nil, err
 		}
 	}
+	if len(workDir.Dirs) > 0 && t.hostNS >= 0 && f.dir == hostDir { // one path for all executions, so that they share views
+		f.dir = t.fixedWorkDir()
+		_ = unix.Mkdir(f.dir, 0o755) // usually it exists, and the mount reports other errors
+		mounts = append(slices.Clip(mounts), &driverpb.Mount{Source: hostDir, Target: f.dir})
+	}
 	t.setPlace(hostDir, inPlace, mounts)
 	f.defaultEnv = t.defaultEnv
 	switch {
 	case t.hostNS >= 0:
 		err = t.mountFilesystem(f, start.GetHandle(), mounts)
-	case !t.usesLandlock():
+	case !t.usesLandlock(start):
 		err = workDir.CopyFiles(f.dir)
 	}
 	if err != nil {
@@ -75,6 +84,16 @@ func (t *slot) mountFilesystem(f *filesystem, handle string, mounts []*driverpb.
 		closeMounts(files)
 		return err
 	}
+	var dirs []detachedMount
+	defer func() { closeMounts(dirs) }()
+	for _, m := range f.workDir.DirsAt(f.dir) {
+		fd, _, err := mount.Hold(m, mount.WithBelow)
+		if err != nil {
+			closeMounts(files)
+			return err
+		}
+		dirs = append(dirs, detachedMount{m.GetTarget(), fd})
+	}
 	leave, err := t.enterView(handle, mounts, len(files) > 0)
 	f.close = func() {
 		leave()
@@ -83,8 +102,24 @@ func (t *slot) mountFilesystem(f *filesystem, handle string, mounts []*driverpb.
 	if err != nil {
 		return err
 	}
+	for _, d := range dirs {
+		if err := attach(d.fd, d.target); err != nil {
+			return fmt.Errorf("mount %s: %w", d.target, err)
+		}
+	}
+	if len(dirs) > 0 && t.view != nil {
+		mountsChanged(t.view.mountinfo) // these changes are ours
+	}
 	if len(mounts) > 0 && t.tmp != nil {
 		f.dir, f.defaultEnv = t.resolveInView(f.dir)
 	}
 	return t.asUser(func() error { return attachFiles(f.dir, files) })
+}
+
+// fixedWorkName is the name of [slot.fixedWorkDir].
+const fixedWorkName = "task"
+
+// fixedWorkDir returns where all programs see their working directory, if that is a mount.
+func (t *slot) fixedWorkDir() string {
+	return filepath.Join(filepath.Dir(filepath.Dir(t.work.path)), fixedWorkName)
 }

@@ -43,8 +43,8 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	c.pidfd = -1
 	status, usage, err := e.wait(c.pid)
 	if (c.inPlace || e.start.GetAwaitBackground()) && e.start.GetWorker() == nil && !t.session.driver.RuntimeHasDaemon {
-		if signal := t.awaitBackground(e, c); signal != 0 && status == 0 {
-			status = syscall.WaitStatus(signal) // its files may be incomplete, so it has not succeeded
+		if failure := t.awaitBackground(e, c); status == 0 {
+			status = failure // its files may be incomplete, so it has not succeeded
 		}
 	}
 	if c.sampler != nil {

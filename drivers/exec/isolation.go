@@ -22,6 +22,8 @@ import (
 type Isolation struct {
 	Hidden []string `json:"hidden"` // absolute; they need not exist. The first contains the state directory
 	Users  bool     `json:"users"`  // every Start names a user
+	// SparesAdministrators lifts Landlock for the tasks of administrators, and rejects all others if there is no Landlock.
+	SparesAdministrators bool `json:"spares_administrators"`
 }
 
 // isolationVariable carries an Isolation to the driver's process.
@@ -46,7 +48,15 @@ func (d *Driver) LoadIsolation() error {
 		return fmt.Errorf("read %s: %w", isolationVariable, err)
 	}
 	d.views.isolation = d.isolation
-	// This process has the variables and secrets of all programs. Landlock does not keep them from the thread that forks them.
+	if d.isolation.SparesAdministrators { // until another task comes, theirs can be traced
+		return nil
+	}
+	return protectMemory()
+}
+
+// protectMemory hides the variables and secrets of all programs, which this process has. Landlock does not keep them from the thread that
+// forks a program. Without root, no tracer can attach afterwards.
+func protectMemory() error {
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("protect the driver's memory: %w", err)
 	}
@@ -69,10 +79,12 @@ func (d *Driver) describeIsolation(r *driverpb.FingerprintResponse) {
 	case hasLandlock():
 		method, exposed = "landlock", "tasks run as the agent's user, and can reach the command lines, temporary files and secret files "+
 			"of other namespaces"
+	case d.isolation.SparesAdministrators:
+		method = sheaf.OnlyAdministrators
 	default:
 		method, exposed = "none", "tasks can read the data directory and all keys (hiding them needs root, or Landlock of Linux 5.19)"
 	}
-	r.Attributes["driver.exec.isolation"] = method
+	r.Attributes[sheaf.ExecIsolationAttribute] = method
 	if exposed != "" {
 		r.Attributes[ExposedAttribute] = exposed
 	}
@@ -99,6 +111,8 @@ func (t *slot) isolate(start *driverpb.Start, dir string, inPlace bool, mounts [
 		return "", nil, errors.New("the execution has no user")
 	case isolation.Users && t.hostNS < 0:
 		return "", nil, errUsersNeedMounts
+	case t.hostNS < 0 && isolation.SparesAdministrators && !hasLandlock() && !start.GetAdministrator():
+		return "", nil, errors.New("this node " + sheaf.OnlyAdministratorsReason)
 	case t.hostNS < 0:
 		return dir, mounts, nil
 	}
@@ -125,7 +139,7 @@ func (t *slot) isolate(start *driverpb.Start, dir string, inPlace bool, mounts [
 		return dir, mounts, nil
 	}
 	// The path is the same for all executions, so that they can share templates and views.
-	target := filepath.Join(filepath.Dir(filepath.Dir(t.work.path)), "task")
+	target := t.fixedWorkDir()
 	return target, append(mounts, &driverpb.Mount{Source: dir, Target: target}), nil
 }
 
@@ -188,7 +202,7 @@ func (t *slot) forkIsolated(start *driverpb.Start, c *child, attr *syscall.ProcA
 			}
 		}
 	}
-	if !t.usesLandlock() {
+	if !t.usesLandlock(start) {
 		return fork()
 	}
 	allowed := []string{t.tmp.path}

@@ -11,6 +11,7 @@ import (
 	landlock "github.com/landlock-lsm/go-landlock/landlock/syscall"
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/mount"
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -30,9 +31,10 @@ var landlockVersion = sync.OnceValue(func() int {
 // hasLandlock reports whether Landlock is usable. Its first version forbids moving files between directories.
 func hasLandlock() bool { return landlockVersion() >= 2 }
 
-// usesLandlock reports whether Landlock isolates the slot's programs.
-func (t *slot) usesLandlock() bool {
-	return t.session.driver.isolation != nil && t.hostNS < 0 && hasLandlock()
+// usesLandlock reports whether Landlock isolates a program. Administrators may read everything anyway, and it would close their home.
+func (t *slot) usesLandlock(start *driverpb.Start) bool {
+	i := t.session.driver.isolation
+	return i != nil && t.hostNS < 0 && hasLandlock() && (!i.SparesAdministrators || !start.GetAdministrator())
 }
 
 // ClosedDirs returns the directories in which this process can create entries, but programs under Landlock cannot.
@@ -119,6 +121,9 @@ func (r ruleset) grant(path string) error {
 // withLandlock calls fork on a new thread that cannot reach the hidden paths, except the allowed ones. A thread cannot leave a ruleset,
 // and its exit would kill the program, so it stays until c is finished.
 func (t *slot) withLandlock(c *child, allowed []string, fork func() error) error {
+	if err := protectMemory(); err != nil {
+		return err
+	}
 	rules, err := newRuleset(t.session.driver.isolation.Hidden, allowed)
 	if err != nil {
 		return fmt.Errorf("create a Landlock ruleset: %w", err)

@@ -233,6 +233,9 @@ func (t *slot) forkChild(e *execution, c *child, cfg *config, files *filesystem,
 		c.dir = files.hostDir
 	default:
 		err = c.fork(e.start, cfg, d.shell(), files.defaultEnv, attr)
+		if len(c.workDir.Dirs) > 0 && len(c.environments) == 0 {
+			c.dir = files.hostDir
+		}
 	}
 	if err != nil || c.pidfd >= 0 {
 		return err

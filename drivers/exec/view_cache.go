@@ -3,6 +3,7 @@ package exec
 import (
 	"encoding/binary"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -121,7 +122,11 @@ func (k *cachedView) reenter(mounts []*driverpb.Mount) error {
 	}
 	for _, o := range outputs {
 		// Without MNT_DETACH this fails if links have led another mount below the output.
-		if err := unix.Unmount(o.target, 0); err != nil {
+		flags := 0
+		if filepath.Base(o.target) == fixedWorkName { // the inputs of a shell go with it
+			flags = unix.MNT_DETACH
+		}
+		if err := unix.Unmount(o.target, flags); err != nil {
 			return err
 		}
 		if err := attach(o.fd, o.target); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/pod"
 	"github.com/sheaf-run/agent/sheaf"
@@ -56,6 +57,36 @@ func (m mounts) fill() error {
 	return nil
 }
 
+// linkDirs gives a shell its inputs in its working directory, where a pod cannot mount.
+func linkDirs(dirs []*driverpb.Mount) error {
+	for _, x := range dirs {
+		if err := linkTree(x.GetSource(), x.GetTarget()); err != nil && !errors.Is(err, fs.ErrExist) { // it has come with the one around it
+			return fmt.Errorf("link %s: %w", x.GetTarget(), err)
+		}
+	}
+	for _, x := range dirs {
+		if err := stage.ProtectDirs(x.GetTarget()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// useOwnOutputs points the variables of a shell's outputs at their directories in its working directory. What it writes to their fixed
+// paths is added at the end.
+func (m mounts) useOwnOutputs(workDir string, env []string) {
+	for _, x := range m.list {
+		if x.GetReadOnly() || filepath.Dir(x.GetSource()) != workDir {
+			continue
+		}
+		for i, variable := range env {
+			if name, value, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "SHEAF_OUTPUT_") && value == x.GetTarget() {
+				env[i] = name + "=" + x.GetSource()
+			}
+		}
+	}
+}
+
 func linkTree(from, to string) error {
 	return filepath.WalkDir(from+"/", func(name string, e fs.DirEntry, err error) error {
 		target := filepath.Join(to, name[len(from):])
@@ -86,6 +117,16 @@ func (m mounts) collect() (err error) {
 
 // move renames a file or a directory. Only root can move a directory while it is read-only.
 func move(from, to string) error {
+	if isDir(to) && isDir(from) { // a shell has written to both paths of an output
+		entries, err := os.ReadDir(from)
+		for _, e := range entries {
+			err = errors.Join(err, move(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())))
+		}
+		return err
+	}
+	if _, err := os.Lstat(to); err == nil {
+		return fmt.Errorf("%s was written both by its fixed path and in the working directory: use only one", filepath.Base(to))
+	}
 	err := os.Rename(from, to)
 	if info, statErr := os.Lstat(from); errors.Is(err, fs.ErrPermission) && statErr == nil && info.IsDir() {
 		return errors.Join(os.Chmod(from, info.Mode()|0o200), os.Rename(from, to), os.Chmod(to, info.Mode()))
@@ -131,3 +172,8 @@ var mountPoints = sync.OnceValue(func() (points []string) {
 	}
 	return points
 })
+
+func isDir(name string) bool {
+	info, err := os.Lstat(name)
+	return err == nil && info.IsDir()
+}

@@ -3,7 +3,7 @@
 // limit of processes. The reaper passes signals on and ends with the task. Its exit code is the task's, or
 // 128 plus the number of the signal that terminated the task.
 //
-// It is some 300 bytes of machine code without a runtime, since each container starts one: the agent's own
+// It is some 500 bytes of machine code without a runtime, since each container starts one: the agent's own
 // binary would cost more than the container does. Its source is the assembly of this package.
 package reaper
 
@@ -12,10 +12,16 @@ import (
 	"debug/elf"
 	"encoding/binary"
 	"fmt"
+	"time"
+
+	"github.com/sheaf-run/agent/drivers/background"
 )
 
 // codeSize is an upper bound of the size of the assembled code. The bytes after the code never run.
-const codeSize = 512
+const codeSize = 768
+
+// Timeout is how long the reaper can wait for background processes. The assembly has it too.
+const Timeout = time.Minute
 
 // loadAddress is the usual load address of a program.
 const loadAddress = 0x400000
@@ -48,12 +54,16 @@ func Program() []byte {
 }
 
 // Args returns the arguments of a reaper at path that runs a command. The reaper tries the candidates as the
-// command's path.
-func Args(path string, candidates, command []string) []string {
-	args := make([]string, 0, 4+len(candidates)+len(command))
+// command's path. With awaits, a command that succeeds is followed by a wait of [Timeout] for the rest of its process group.
+func Args(path string, candidates, command []string, awaits bool) []string {
+	notice, expired := "", ""
+	if awaits {
+		notice, expired = background.Lines("a background process", Timeout)
+	}
+	args := make([]string, 0, 6+len(candidates)+len(command))
 	args = append(args, path,
 		fmt.Sprintf("exec %s: exec format error\n", command[0]),
 		fmt.Sprintf("exec %s: it cannot be run: the interpreter or loader that it names is missing, or its user may not read it\n",
-			command[0]))
+			command[0]), notice, expired)
 	return append(append(append(args, candidates...), ""), command...)
 }

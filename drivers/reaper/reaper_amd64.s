@@ -3,6 +3,7 @@
 #define SYS_read 0
 #define SYS_write 1
 #define SYS_rt_sigprocmask 14
+#define SYS_setitimer 38
 #define SYS_fork 57
 #define SYS_execve 59
 #define SYS_wait4 61
@@ -17,12 +18,13 @@ TEXT ·code(SB), NOSPLIT, $0-8
 	MOVQ AX, ret+0(FP)
 	RET
 
-// The reaper starts with a stack of argc, argv and the environment. argv comes from Args: its own path, two messages,
+// The reaper starts with a stack of argc, argv and the environment. argv comes from Args: its own path, four messages,
 // the paths to try, an empty string, and the command. All signals are blocked, so that nothing else writes below the stack, where
-// it keeps the set of all signals at -8(BX), the set that was blocked before at -16(BX), a child's status at -24(BX), and
-// a signal at -152(BX).
+// it keeps the set of all signals at -8(BX), the set that was blocked before at -16(BX), a child's status at -24(BX),
+// a signal at -152(BX), and a timer at -184(BX). R14 is the exit code after a message, or 0 to keep waiting.
 TEXT ·program(SB), NOSPLIT|NOFRAME, $0-0
 	MOVQ SP, BX
+	MOVL $126, R14
 	MOVQ $-1, AX
 	MOVQ AX, -8(BX)
 	MOVL $2, DI // SIG_SETMASK
@@ -78,7 +80,51 @@ reap:
 	MOVL AX, DI
 	SHRL $8, DI
 	ANDL $0x7f, AX // the signal that ended it
+	JNE  killed
+	CMPL DI, $0
+	JNE  exit
+	MOVQ 32(BX), AX
+	CMPB (AX), $0
 	JEQ  exit
+	MOVQ $55, -184(BX) // seconds from the notice to the error
+	MOVQ $0, -176(BX)
+	MOVQ $5, -168(BX)  // seconds until the notice
+	MOVQ $0, -160(BX)
+	LEAQ -184(BX), SI  // DI is ITIMER_REAL
+	XORL DX, DX
+	MOVL $SYS_setitimer, AX
+	SYSCALL
+	MOVQ $-1, R14
+
+linger: // for the command's process group
+	MOVQ R12, DI
+	NEGQ DI
+	XORL SI, SI
+	MOVL $1, DX // WNOHANG
+	XORL R10, R10
+	MOVL $SYS_wait4, AX
+	SYSCALL
+	XORL DI, DI
+	CMPQ AX, $0
+	JLT  exit
+	JGT  linger
+	MOVQ R13, DI
+	LEAQ -152(BX), SI
+	MOVL $128, DX
+	MOVL $SYS_read, AX
+	SYSCALL
+	CMPQ AX, $128
+	JNE  linger
+	MOVL -152(BX), AX
+	CMPL AX, $17 // SIGCHLD
+	JEQ  linger
+	CMPL AX, $14 // SIGALRM
+	JNE  killed
+	ADDQ $1, R14
+	MOVQ 32(BX)(R14*8), SI
+	JMP  say
+
+killed:
 	LEAL 128(AX), DI
 	JMP  exit
 
@@ -91,7 +137,7 @@ child:
 	MOVL $8, R10
 	MOVL $SYS_rt_sigprocmask, AX
 	SYSCALL
-	LEAQ 32(BX), R8 // the next path to try, in argv
+	LEAQ 48(BX), R8 // the next path to try, in argv
 	MOVQ R8, R9     // the command, in argv
 
 command:
@@ -129,7 +175,9 @@ length:
 	MOVL $2, DI // stderr
 	MOVL $SYS_write, AX
 	SYSCALL
-	MOVL $126, DI
+	MOVL R14, DI
+	CMPL DI, $0
+	JEQ  linger
 
 exit:
 	MOVL $SYS_exit_group, AX

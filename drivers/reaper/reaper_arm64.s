@@ -4,6 +4,7 @@
 #define SYS_write 64
 #define SYS_signalfd4 74
 #define SYS_exit_group 94
+#define SYS_setitimer 103
 #define SYS_kill 129
 #define SYS_rt_sigprocmask 135
 #define SYS_setsid 157
@@ -17,9 +18,11 @@ TEXT ·code(SB), NOSPLIT, $0-8
 	MOVD R0, ret+0(FP)
 	RET
 
-// The same as reaper_amd64.s, which has the details: R19 is the start of the stack, R20 the command's process.
+// The same as reaper_amd64.s, which has the details: R19 is the start of the stack, R20 the command's process, and
+// R25 the exit code after a message.
 TEXT ·program(SB), NOSPLIT|NOFRAME, $0-0
 	MOVD RSP, R19
+	MOVD $126, R25
 	MOVD $-1, R0
 	MOVD R0, -8(R19)
 	MOVD $2, R0 // SIG_SETMASK
@@ -79,7 +82,52 @@ reap:
 	MOVWU -24(R19), R1
 	LSR  $8, R1, R0
 	AND  $0x7f, R1, R1 // the signal that ended it
+	CBNZ R1, killed
+	CBNZ R0, exit
+	MOVD 32(R19), R1
+	MOVBU (R1), R1
 	CBZ  R1, exit
+	MOVD $55, R1
+	MOVD R1, -184(R19)
+	MOVD ZR, -176(R19)
+	MOVD $5, R1
+	MOVD R1, -168(R19)
+	MOVD ZR, -160(R19)
+	SUB  $184, R19, R1 // R0 is ITIMER_REAL
+	MOVD $0, R2
+	MOVD $SYS_setitimer, R8
+	SVC
+	MOVD $-1, R25
+
+linger:
+	NEG  R20, R0
+	MOVD $0, R1
+	MOVD $1, R2 // WNOHANG
+	MOVD $0, R3
+	MOVD $SYS_wait4, R8
+	SVC
+	CMP  $0, R0
+	MOVD $0, R0
+	BLT  exit
+	BGT  linger
+	MOVD R24, R0
+	SUB  $152, R19, R1
+	MOVD $128, R2
+	MOVD $SYS_read, R8
+	SVC
+	CMP  $128, R0
+	BNE  linger
+	MOVWU -152(R19), R1
+	CMP  $17, R1 // SIGCHLD
+	BEQ  linger
+	CMP  $14, R1 // SIGALRM
+	BNE  killed
+	ADD  $1, R25
+	ADD  R25<<3, R19, R1
+	MOVD 32(R1), R1
+	B    say
+
+killed:
 	ADD  $128, R1, R0
 	B    exit
 
@@ -92,7 +140,7 @@ child:
 	MOVD $8, R3
 	MOVD $SYS_rt_sigprocmask, R8
 	SVC
-	ADD  $32, R19, R21 // the next path to try, in argv
+	ADD  $48, R19, R21 // the next path to try, in argv
 	MOVD R21, R22      // the command, in argv
 
 command:
@@ -131,7 +179,8 @@ length:
 	MOVD  $2, R0 // stderr
 	MOVD  $SYS_write, R8
 	SVC
-	MOVD  $126, R0
+	MOVD  R25, R0
+	CBZ   R0, linger
 
 exit:
 	MOVD $SYS_exit_group, R8

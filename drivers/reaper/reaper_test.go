@@ -24,7 +24,7 @@ func write(t *testing.T) string {
 
 // command returns a reaper that runs a command.
 func command(path string, candidates []string, args ...string) *exec.Cmd {
-	return &exec.Cmd{Path: path, Args: reaper.Args(path, candidates, args), Env: []string{"A=1", "B=2"}}
+	return &exec.Cmd{Path: path, Args: reaper.Args(path, candidates, args, true), Env: []string{"A=1", "B=2"}}
 }
 
 func TestReaper(t *testing.T) {
@@ -42,6 +42,7 @@ func TestReaper(t *testing.T) {
 	}{
 		{sh, []string{"sh", "-c", "echo $0 $A $B $1 $2; echo err >&2", "x", "y z", ""}, 0, "x 1 2 y z\n", "err\n"},
 		{sh, []string{"sh", "-c", "exit 255"}, 255, "", ""},
+		{sh, []string{"sh", "-c", "sleep 0.1 & echo early"}, 0, "early\n", ""},
 		{sh, []string{"sh", "-c", "kill -TERM $$"}, 143, "", ""},
 		{sh, []string{"sh", "-c", "kill -KILL $$"}, 137, "", ""},
 		{[]string{textFile}, []string{"text"}, 126, "", "exec text: exec format error\n"},
@@ -80,5 +81,21 @@ func TestSignals(t *testing.T) {
 	_ = cmd.Wait() // the exit code shows the result
 	if code := cmd.ProcessState.ExitCode(); code != 7 {
 		t.Errorf("exit code %d, want 7", code)
+	}
+}
+
+// TestReaperAwaitsBackground: the reaper outlasts a background process, but not a daemon with a session of its own.
+func TestReaperAwaitsBackground(t *testing.T) {
+	path := write(t)
+	for script, want := range map[string]bool{"(sleep 0.2; touch $0) &": true, "setsid sh -c 'sleep 600; touch $0' $0 & sleep 0.5": false} {
+		done := filepath.Join(t.TempDir(), "done")
+		cmd := command(path, []string{"/bin/sh"}, "sh", "-c", script, done)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER | syscall.CLONE_NEWPID, // so that it is PID 1
+			UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
+			GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}}
+		err := cmd.Run()
+		if _, statErr := os.Stat(done); err != nil || (statErr == nil) != want {
+			t.Errorf("%s: got %v and %v, want success and a file: %t", script, err, statErr, want)
+		}
 	}
 }

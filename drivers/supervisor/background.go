@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/drivers/background"
 )
 
 // maxBackgroundPollMs bounds the delay until the end of a background process is noticed.
@@ -15,7 +18,7 @@ const maxBackgroundPollMs = 50
 
 // awaitBackground waits until the session of a program that has exited is empty. If a signal from the driver cuts that short, the program
 // has not succeeded: its files may be incomplete.
-func (s *initProcess) awaitBackground(f *processTree) error {
+func (s *initProcess) awaitBackground(f *processTree, waiting *background.Wait) error {
 	inSession := func(pid int) bool {
 		id, err := unix.Getsid(pid)
 		return err == nil && id == f.program && !isZombie(pid)
@@ -42,6 +45,10 @@ func (s *initProcess) awaitBackground(f *processTree) error {
 			if f.end.Status == 0 {
 				f.end.Status = uint32(f.signal)
 			}
+			return nil
+		}
+		if i := slices.IndexFunc(pids, inSession); i >= 0 && waiting.HasExpired(pids[i]) {
+			f.end.Status = cmp.Or(f.end.Status, background.ExitCode<<8)
 			return nil
 		}
 		if n, err := unix.Poll([]unix.PollFd{{Fd: int32(s.socket), Events: unix.POLLIN}}, ms); err != nil && !errors.Is(err, unix.EINTR) {

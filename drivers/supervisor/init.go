@@ -9,11 +9,13 @@ import (
 	"os/signal"
 	"runtime"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/drivers/background"
 	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
@@ -136,8 +138,11 @@ func (s *initProcess) run(body []byte) error {
 		return errFrame
 	}
 	pid, pidfd, err := s.start(&p, files)
-	for _, fd := range files {
-		_ = unix.Close(fd)
+	_ = unix.Close(files[0])
+	closeStderr := sync.OnceFunc(func() { _ = unix.Close(files[1]) })
+	defer closeStderr()
+	if !p.AwaitBackground { // otherwise it may get a notice
+		closeStderr()
 	}
 	if err != nil {
 		return writeFrame(s.socket, encodeFrame(frameStartFailed, []byte(fmt.Sprintf("exec: %q: %v", p.Args[0], err))))
@@ -151,9 +156,11 @@ func (s *initProcess) run(body []byte) error {
 	}
 	_ = unix.Close(pidfd)
 	if p.AwaitBackground {
-		if err := s.awaitBackground(f); err != nil {
+		waiting := background.Begin(p.BackgroundTimeoutMs, func(line string) { _, _ = unix.Write(files[1], []byte(line)) })
+		if err := s.awaitBackground(f, waiting); err != nil {
 			return err
 		}
+		closeStderr()
 	}
 	end, err := f.drain()
 	if err != nil {

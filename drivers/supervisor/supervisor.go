@@ -65,6 +65,8 @@ type Program struct {
 	Groups []uint32   `json:"groups,omitempty"`
 	// AwaitBackground delays the end until the processes in the program's session have exited too.
 	AwaitBackground bool `json:"await_background,omitempty"`
+	// BackgroundTimeoutMs, unless it is 0, fails the program if they have not after this time.
+	BackgroundTimeoutMs int64 `json:"background_timeout_ms,omitempty"`
 }
 
 // End is the result of a program. None of its processes is left.

@@ -30,7 +30,7 @@ func TestVersionsOfObjects(t *testing.T) {
 	reading := make(chan struct{}) // closed when the first object is requested
 	read := sync.OnceFunc(func() { close(reading) })
 	endpoint := g.Proxy(t, func(_ http.ResponseWriter, r *http.Request) bool {
-		if strings.HasPrefix(r.URL.Path, "/data/in/") {
+		if strings.HasPrefix(r.URL.Path, "/data/in/000/") {
 			read()
 			<-changed
 		}

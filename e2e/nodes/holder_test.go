@@ -158,7 +158,7 @@ func TestResultsWaitForAHolder(t *testing.T) {
 	t.Parallel()
 	data, published := harness.TempDir(t), harness.TempDir(t)
 	c := harness.StartCluster(t,
-		harness.ClusterConfig{Servers: 1, Clients: 1, ServerSettings: "heartbeat {\nlease = \"2s\"\ngrace = \"1s\"\n}",
+		harness.ClusterConfig{Servers: 1, Clients: 1, TLS: true, ServerSettings: "heartbeat {\nlease = \"2s\"\ngrace = \"1s\"\n}",
 			ClientSettings: fmt.Sprintf("drivers = []\nfile_root %q {\nwritable = true\n}", published)})
 	cli, config := c.Servers[0], filepath.Join(harness.TempDir(t), "client.hcl")
 	token := awaitJoinToken(t, cli)

@@ -28,6 +28,7 @@ type breakingChange struct {
 // breakingChanges lists every example of the last release that may fail. It must fail, and work with its replacement.
 var breakingChanges = []breakingChange{
 	{page: "upgrading.md", text: "max_level = 18", replacement: "max_level = 21", step: "Remove a `max_level` below 21, or set it to 21"},
+	{page: "splitting.md", text: "    join {", replacement: "    group_rest = \"drop\"\n    join {", step: "set `group_rest = \"drop\"`"},
 }
 
 // TestManualOfLastRelease: the examples of the last release's manual work with this binary, unless the changelog has an upgrade step.

@@ -1,6 +1,7 @@
 package results
 
 import (
+	"strings"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -49,7 +50,9 @@ func TestOneHeader(t *testing.T) {
 		"e": "name,n\nold,3\n"} {
 		write(t, filepath.Join(inputDir, name), content)
 	}
-	a.MustRun("job", "run", jobspec(t, tablesJob(inputDir, "", "")))
+	if r := a.Run("job", "run", jobspec(t, tablesJob(inputDir, "", ""))); r.Code != 3 || !strings.Contains(r.Stderr, "header = 1") {
+		t.Fatalf("without a header: got exit code %d, want 3 and the remedy\n%s", r.Code, r.Stderr)
+	}
 	write(t, filepath.Join(inputDir, "e"), "name,n\n\"new\nline\",4")
 
 	a.MustRun("job", "run", "-id", "once", "-o", dir,

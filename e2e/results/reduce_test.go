@@ -100,7 +100,9 @@ func TestReduce(t *testing.T) {
 	if r := a.Run("job", "run", "-id", "broken", spec); r.Code != 3 || !strings.Contains(r.Stderr+r.Stdout, "no luck") {
 		t.Errorf("failing reduce: got exit code %d, want 3 and the expected message\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
-	a.MustRun("job", "results", "-o", filepath.Join(dir, "broken"), "broken")
+	if r := a.Run("job", "results", "-o", filepath.Join(dir, "broken"), "broken"); r.Code != 3 {
+		t.Errorf("the result of a failed run: got exit code %d, want 3\n%s", r.Code, r.Stderr)
+	}
 	if got := read(t, dir, "broken", "outputs", "all", "numbers"); got != "0\n1\n2\n" {
 		t.Errorf("after a failed reduce: got %q, want the partitions' outputs", got)
 	}

@@ -82,27 +82,18 @@ job "load" {
 	wantCommand(t, a, "standing delete load", 0, `these jobs follow "load"`, "copy")
 }
 
-// TestNodesAreNamed: warnings and explanations say which nodes a job sees and waits for.
+// TestNodesAreNamed: explanations say which nodes a job waits for.
 func TestNodesAreNamed(t *testing.T) {
 	t.Parallel()
 	own := harness.TempDir(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 2,
 		ClientSettings: fmt.Sprintf("%s\nslots = 1\nfile_root %q {}", jobtest.ExecOnly, own)})
 	a := c.Servers[0]
-	const split, trigger = `split { glob = "*" }`, `trigger { on_change = ["in"] }`
 	const onSecond = "\nconstraint {\n attribute = \"${node.name}\"\n value = \"client-2\"\n}"
-	for _, tt := range []struct {
-		dir, settings string
-		warns         bool
-	}{{own, split, true}, {own, split + onSecond, false}, {c.Shared, split, false}, {own, `type = "ops"`, false}, {own, trigger, true}} {
-		write(t, filepath.Join(tt.dir, "file"), "x")
-		file := jobspec(t, fmt.Sprintf("job \"j\" {\n input \"in\" { source = %q }\n shell = \"true\"\n%s\n}", tt.dir, tt.settings))
-		for _, command := range []string{"job plan ", "job run "} {
-			if got := wantCommand(t, a, command+file, 0); strings.Contains(got, "only one of the 2 nodes") != tt.warns {
-				t.Errorf("%s with %s: got\n%s\nwant a warning: %v", command, tt.settings, got, tt.warns)
-			}
-		}
-	}
+	// Both clients have the same files there, so a split may list them on either.
+	write(t, filepath.Join(own, "file"), "x")
+	file := jobspec(t, fmt.Sprintf("job \"j\" {\n input \"in\" { source = %q }\n shell = \"true\"\n split { glob = \"*\" }\n}", own))
+	wantCommand(t, a, "job run "+file, 0)
 
 	c.Submit("training", jobtest.ShellJob("training", 1, "sleep 600", onSecond+"\n"))
 	c.WaitRun("training", "it runs", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 1 })

@@ -224,7 +224,9 @@ func TestPartialResults(t *testing.T) {
 	}
 	for flag, args := range map[string][]string{"partial": {"-partial"}, "partition": {"-partition", "0"}} {
 		out := filepath.Join(dir, flag)
-		a.MustRun(append(append([]string{"job", "results", "-o", out}, args...), "partial")...)
+		if r := a.Run(append(append([]string{"job", "results", "-o", out}, args...), "partial")...); r.Code != 3 {
+			t.Errorf("%s: got exit code %d, want 3:\n%s", flag, r.Code, r.Stderr)
+		}
 		if got := read(t, out, "outputs", "out", "0", "0"); got != "result\n" {
 			t.Errorf("%s: got %q from partition 0, want \"result\\n\"", flag, got)
 		}

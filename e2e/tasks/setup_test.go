@@ -96,7 +96,7 @@ func TestSetup(t *testing.T) {
 		t.Run(fmt.Sprint("user ", uid), func(t *testing.T) {
 			t.Parallel()
 			p := newSetupProject(t)
-			server := harness.StartAgent(t, harness.Config{Body: harness.ServerBlock()})
+			server := harness.StartAgent(t, harness.Config{Body: "insecure = true\n" + harness.ServerBlock()}) // for another user
 			client := p.startClient(server, "good", uid)
 			run := func(id, version string, builds int, flags ...string) {
 				t.Helper()

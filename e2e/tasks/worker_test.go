@@ -168,7 +168,7 @@ while read -r line; do
 done <"$SHEAF_WORKER_IN"
 `
 
-// TestWorkersHoldDevices: the next run of a job gets its idle workers with their devices, and another job gets the devices. A worker
+// TestWorkersHoldDevices: a worker keeps its devices for a whole run, and the next run gets them with a new one. A worker
 // that hangs is replaced.
 func TestWorkersHoldDevices(t *testing.T) {
 	t.Parallel()
@@ -211,16 +211,15 @@ job "cards" {
 		return slices.Compact(lines)
 	}
 	first, second := run(20, ""), run(5, "")
-	if len(first) != 1 || !slices.Equal(first, second) {
-		t.Errorf("got workers %q and then %q, want one for both runs", first, second)
+	if len(first) != 1 || len(second) != 1 || slices.Equal(first, second) {
+		t.Errorf("got workers %q and then %q, want one for each run", first, second)
 	}
 	if other := run(1, "env = { HANG = \"1\" }\ntimeout = \"2s\""); slices.Equal(other, first) {
 		t.Errorf("got worker %q for another task, want a new one", other)
 	}
 }
 
-// TestIdleWorkerWithOldCode: the next run gets an idle worker only if its program is the same.
-// It warns then. A job with reuse never gets one, so neither does a pipeline.
+// TestIdleWorkerWithOldCode: no run gets the worker of an earlier one, whose program or model may have changed.
 func TestIdleWorkerWithOldCode(t *testing.T) {
 	t.Parallel()
 	a := jobtest.StartCombined(t, jobtest.ExecOnly, `file_root "/" {}`)
@@ -264,11 +263,7 @@ while read -r line; do
   echo "{\"id\":${id%%,*},\"exit_code\":0}" >"$SHEAF_WORKER_OUT"
 done <"$SHEAF_WORKER_IN"`)
 			run(version + " 1")
-			if reuse {
-				run(version + " 1")
-			} else {
-				run(version + " 2")
-			}
+			run(version + " 1")
 		}
 		if reuse {
 			run("newer 1", "-rerun")

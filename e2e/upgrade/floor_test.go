@@ -67,6 +67,7 @@ func TestFloorStopsNewLeader(t *testing.T) {
 	}
 	digests.mayRise.Store(true)
 	c.upgradeHeld(c.Servers[0])
+	c.restart(c.Clients[0], harness.Binary) // new jobs have defaults that it would ignore
 	c.waitLevel(level.Newest)
 	w.waitProgress()
 	digests.waitCompared()
@@ -201,6 +202,7 @@ func TestFloorRejectsHeldRegion(t *testing.T) {
 	}
 
 	held.upgradeHeld(held.Servers[0])
+	held.restart(held.Clients[0], harness.Binary)
 	current.WaitSuccess("mixed")
 	const want = "eu first\nus first\n"
 	if got, err := current.download(harness.Binary, "mixed"); err != nil || got["out/all"] != want {

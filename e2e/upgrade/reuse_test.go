@@ -106,8 +106,9 @@ func TestOutputsStayReusable(t *testing.T) {
 		triggered("after an edit", 2)
 		if from == lastRelease {
 			c.restart(c.Clients[0], from.agent)
-			runAll("with the old client", true)
-			triggered("with the old client", 2)
+			triggered("with the old client", 2) // only a job from before the upgrade can run there
+			put("a", "a,3\n")
+			triggered("with the old client, after an edit", 3)
 		}
 	})
 }

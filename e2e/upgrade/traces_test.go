@@ -102,6 +102,10 @@ func TestFilesOfNodes(t *testing.T) {
 		n.check("with a trace", false, "computed")
 		n.checkEdit("with a trace", "computed")
 		if from == lastRelease {
+			for name, job := range n.jobs { // without the new default, so that the old client gets them
+				n.jobs[name] = strings.Replace(job, `driver = "exec"`, "driver = \"exec\"\nawait_background = true", 1)
+			}
+			n.run("with a stated wait", "computed")
 			n.restart(n.Clients[0], from.agent)
 			n.check("with the old client", true, "computed")
 			n.checkEdit("with the old client", "program", "argument", "computed")

@@ -81,7 +81,7 @@ func Parse(cron, zone string) (*Schedule, error) {
 	s.followsElapsedTime = strings.ContainsAny(parts[1], "*?/")
 	s.dayOrWeekday = !isWildcard(parts[2]) && !isWildcard(parts[4])
 	var err error
-	if s.zone, err = time.LoadLocation(zone); err != nil || zone == "Local" { // each server has its own
+	if s.zone, err = time.LoadLocation(zone); err != nil || strings.HasPrefix(strings.ToLower(zone), "local") { // each server has its own
 		return nil, argumentError("time_zone", fmt.Sprintf("there is no time zone %q", zone),
 			`write a name of the IANA database, as in "Europe/Berlin" or "UTC"`)
 	}

@@ -19,8 +19,20 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 // defaultsFeature names a feature of the job that requires [Defaults], or returns "".
 func defaultsFeature(j *sheaf.Job) string {
 	switch s := j.Split; {
+	case j.Administrator:
+		return "jobs of administrators"
+	case j.HasStatedZeros():
+		return "a stated false or 0"
+	case slices.ContainsFunc(j.Tasks(), func(t *sheaf.Task) bool { return t.AwaitBriefly }):
+		return "tasks that wait for their background processes"
+	case slices.ContainsFunc(j.Inputs, func(in sheaf.Input) bool { return in.AllowEmpty }):
+		return "inputs with allow_empty"
+	case slices.ContainsFunc(j.Inputs, func(in sheaf.Input) bool { return in.ByContent }):
+		return "broadcast inputs in several regions"
 	case s == nil:
-	case s.SkipDotfiles:
+	case s.GroupRest == sheaf.GroupRestDrop && s.GroupBy == "":
+		return "group_rest in a join"
+	case s.SkipDotfiles, s.SkipHidden && s.Combine != nil:
 		return "globs that skip hidden files"
 	case slices.ContainsFunc(globs(s.Combine, []string{s.Glob}), glob.IsExtended):
 		return "globs with ranges or named classes"

@@ -6,12 +6,15 @@ package registry
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/config/configfile"
+
+	"github.com/docker/cli/cli/config/types"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -25,8 +28,15 @@ type Config struct{ file configfile.ConfigFile }
 // ParseConfig parses a docker config.
 func ParseConfig(data []byte) (*Config, error) {
 	c := new(Config)
-	if c.file.LoadFromReader(bytes.NewReader(data)) != nil { // the error may quote a password
-		return nil, errors.New("is not the JSON of a docker config, whose auth is base64 of user:password")
+	if len(data) > 0 && json.Unmarshal(data, &c.file) != nil { // the error may quote a password
+		return nil, errors.New("is not the JSON of a docker config")
+	}
+	for key, auth := range c.file.AuthConfigs { // one by one: an invalid entry must not hide those of other registries
+		var one configfile.ConfigFile
+		entry, _ := json.Marshal(configfile.ConfigFile{AuthConfigs: map[string]types.AuthConfig{key: auth}}) // it was decoded
+		if one.LoadFromReader(bytes.NewReader(entry)) == nil {
+			c.file.AuthConfigs[key] = one.AuthConfigs[key]
+		}
 	}
 	return c, nil
 }

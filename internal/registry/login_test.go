@@ -20,6 +20,7 @@ func TestCredentials(t *testing.T) {
 		{`{"auths":{"r.example:5000":{"identitytoken":"tok"},"r.example":{"auth":"YW5uOnBhc3M="}},"credsStore":"x"}`, "r.example:5000", "",
 			"tok"},
 		{`{"auths":{"docker.io":{"username":"ann","password":"pass"}}}`, "index.docker.io/library/alpine", "ann", "pass"},
+		{`{"auths":{"r.example":{"auth":"dTpw"},"other.example":{"auth":"dG9rZW4="}}}`, "r.example/a", "u", "p"},
 		{projects, "r.example/alpha/tools", "alpha", "a"},
 		{projects, "r.example/alpha/deep/tools", "deep", "d"},
 		{projects, "r.example/alphabet/tools", "any", "x"},

@@ -5,6 +5,7 @@ package textfile
 import (
 	"bytes"
 	"io"
+	"slices"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -33,8 +34,17 @@ func (d *decoder) Transform(dst, src []byte, atEOF bool) (written, read int, err
 		d.firstByte = []byte{src[0]}
 	}
 	written, read, err = d.Transformer.Transform(dst, src, atEOF)
-	if isUTF16 := written > 0 && d.firstByte[0] >= 0xfe; isUTF16 {
-		copy(dst, bytes.ReplaceAll(dst[:written], []byte("\ufffd"), []byte("\xff\xff\xff")))
+	if isUTF16 := written > 0 && d.firstByte[0] >= 0xfe; !isUTF16 {
+		return written, read, err
+	}
+	genuine := 0
+	for unit := range slices.Chunk(src[:read], 2) {
+		if d.firstByte[0] == 0xff && string(unit) == "\xfd\xff" || d.firstByte[0] == 0xfe && string(unit) == "\xff\xfd" {
+			genuine++
+		}
+	}
+	if replacement := []byte("\ufffd"); bytes.Count(dst[:written], replacement) > genuine {
+		copy(dst, bytes.ReplaceAll(dst[:written], replacement, []byte("\xff\xff\xff")))
 	}
 	return written, read, err
 }

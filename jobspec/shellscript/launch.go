@@ -30,6 +30,7 @@ type Launch struct {
 	trap     string       // the commands that make bash report lines, or ""
 	lastLine int          // where the script has failed if it has reported nothing; 0 if that is uncertain
 	bashism  string
+	helper   string // defines what the checks of substitutions call; "" without any
 }
 
 // Place describes where a script runs.
@@ -38,6 +39,8 @@ type Place struct {
 	MayLackBash bool
 	// NeedsSignals says that the last program must replace the shell, so that it has time to handle a signal. A trap prevents that.
 	NeedsSignals bool
+	// HasDirs says that the inputs and outputs are directories of the working directory, so that the script must not link them.
+	HasDirs bool
 }
 
 // NewLaunch prepares a stored script. It returns nil for a text that is none.
@@ -46,14 +49,20 @@ func NewLaunch(script string, place Place) *Launch {
 	if !ok {
 		return nil
 	}
-	l := &Launch{body: body}
+	if place.HasDirs {
+		body = WithoutPrelude(script)
+	}
+	l := &Launch{body: checkSubstitutions(body)}
+	if l.body != body {
+		body, l.helper = l.body, recordFailure
+	}
 	file, err := Parse(body)
 	if err != nil {
 		l.bashism = "its syntax"
 		return l
 	}
 	l.file, l.bashism = file, findBashism(file, body)
-	hasRoom := len(script)+len(reportLine)+100 < maxArgument
+	hasRoom := len(StrictMode+l.helper+body)+len(reportLine)+100 < maxArgument
 	if len(file.Stmts) > 0 && strings.Contains(strings.TrimSpace(body), "\n") && hasRoom {
 		l.addTrap(place)
 	}
@@ -82,14 +91,17 @@ func (l *Launch) addTrap(place Place) {
 }
 
 // Bash returns the script for bash -c.
-func (l *Launch) Bash() string { return StrictMode + l.trap + l.body }
+func (l *Launch) Bash() string { return StrictMode + l.trap + l.helper + l.body }
+
+// RecordsFailures reports whether the script may write [FailureFile].
+func (l *Launch) RecordsFailures() bool { return l.helper != "" }
 
 // chooseShell gets the two prefixes and the body as its arguments.
 const chooseShell = `command -v bash >/dev/null && exec bash -c "$1$3" "$0"; exec sh -c "$2$3" "$0"`
 
 // AnyShell returns the arguments of sh for an image that may lack bash. name is $0.
 func (l *Launch) AnyShell(name string) []string {
-	return []string{"-c", chooseShell, name, StrictMode + l.trap, l.posixPrefix(), l.body}
+	return []string{"-c", chooseShell, name, StrictMode + l.trap, l.posixPrefix(), l.helper + l.body}
 }
 
 func (l *Launch) posixPrefix() string {

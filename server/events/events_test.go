@@ -235,7 +235,7 @@ var byRows = []string{
 	"write_namespace", "note_conflict",
 	"change_share", "region_silent", "remove_region", "accept_region",
 	"follow_access", "write_standing", "start_standing", "confirm_notices", "write_join_token", "write_upload", "write_member",
-	"node_out_of_memory", "reject_task", "update_slice", "block_slice", "skip_slice", "forget_slices",
+	"node_out_of_memory", "reject_task", "update_slice", "block_slice", "skip_slice", "forget_slices", "note_stuck",
 }
 
 // byCommand lists the commands that the method command has a case for.

@@ -11,12 +11,14 @@
 package fsm
 
 import (
-	wire "github.com/sheaf-run/agent/internal/network/wire"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+
+	wire "github.com/sheaf-run/agent/internal/network/wire"
 )
 
 const (
@@ -124,7 +126,7 @@ func (x RetryRun_Which) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RetryRun_Which.Descriptor instead.
 func (RetryRun_Which) EnumDescriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{24, 0}
+	return file_command_proto_rawDescGZIP(), []int{25, 0}
 }
 
 type WriteSecret_What int32
@@ -176,7 +178,7 @@ func (x WriteSecret_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WriteSecret_What.Descriptor instead.
 func (WriteSecret_What) EnumDescriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33, 0}
+	return file_command_proto_rawDescGZIP(), []int{35, 0}
 }
 
 // Command is one entry of the log.
@@ -233,6 +235,7 @@ type Command struct {
 	//	*Command_BlockSlice
 	//	*Command_SkipSlice
 	//	*Command_ForgetSlices
+	//	*Command_NoteStuck
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -696,6 +699,15 @@ func (x *Command) GetForgetSlices() *ForgetSlices {
 	return nil
 }
 
+func (x *Command) GetNoteStuck() *NoteStuck {
+	if x != nil {
+		if x, ok := x.Body.(*Command_NoteStuck); ok {
+			return x.NoteStuck
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -884,6 +896,10 @@ type Command_ForgetSlices struct {
 	ForgetSlices *ForgetSlices `protobuf:"bytes,77,opt,name=forget_slices,json=forgetSlices,proto3,oneof"`
 }
 
+type Command_NoteStuck struct {
+	NoteStuck *NoteStuck `protobuf:"bytes,78,opt,name=note_stuck,json=noteStuck,proto3,oneof"`
+}
+
 func (*Command_Bootstrap) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -975,6 +991,8 @@ func (*Command_BlockSlice) isCommand_Body() {}
 func (*Command_SkipSlice) isCommand_Body() {}
 
 func (*Command_ForgetSlices) isCommand_Body() {}
+
+func (*Command_NoteStuck) isCommand_Body() {}
 
 // WriteUpload records a step of an upload, or deletes those that are no longer used. It may have up to 1 MiB.
 type WriteUpload struct {
@@ -1210,11 +1228,12 @@ type StartStanding struct {
 	Reads     []string `protobuf:"bytes,16,rep,name=reads,proto3" json:"reads,omitempty"`         // of a change without a run: the runs whose results need none, or get none because of skip
 	Submitter string   `protobuf:"bytes,20,opt,name=submitter,proto3" json:"submitter,omitempty"` // level 8: of a start by request
 	// The fields below need level 14.
-	Latest        string       `protobuf:"bytes,21,opt,name=latest,proto3" json:"latest,omitempty"`                                  // not empty: the command counts only if this is still the job's latest run
-	Cause         string       `protobuf:"bytes,22,opt,name=cause,proto3" json:"cause,omitempty"`                                    // with changed: why a run starts although the data are the same
-	Replaces      string       `protobuf:"bytes,23,opt,name=replaces,proto3" json:"replaces,omitempty"`                              // with cause: the run that it repeats
-	StillBlocked  bool         `protobuf:"varint,24,opt,name=still_blocked,json=stillBlocked,proto3" json:"still_blocked,omitempty"` // a job that is blocked stays so: it has only handled other data
-	Slice         *SliceRecord `protobuf:"bytes,25,opt,name=slice,proto3" json:"slice,omitempty"`                                    // level 18
+	Latest        string         `protobuf:"bytes,21,opt,name=latest,proto3" json:"latest,omitempty"`                                  // not empty: the command counts only if this is still the job's latest run
+	Cause         string         `protobuf:"bytes,22,opt,name=cause,proto3" json:"cause,omitempty"`                                    // with changed: why a run starts although the data are the same
+	Replaces      string         `protobuf:"bytes,23,opt,name=replaces,proto3" json:"replaces,omitempty"`                              // with cause: the run that it repeats
+	StillBlocked  bool           `protobuf:"varint,24,opt,name=still_blocked,json=stillBlocked,proto3" json:"still_blocked,omitempty"` // a job that is blocked stays so: it has only handled other data
+	Slice         *SliceRecord   `protobuf:"bytes,25,opt,name=slice,proto3" json:"slice,omitempty"`                                    // level 18
+	Missed        []*MissedSlice `protobuf:"bytes,26,rep,name=missed,proto3" json:"missed,omitempty"`                                  // level 22: the slices of the starts that skip names
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1403,6 +1422,66 @@ func (x *StartStanding) GetSlice() *SliceRecord {
 	return nil
 }
 
+func (x *StartStanding) GetMissed() []*MissedSlice {
+	if x != nil {
+		return x.Missed
+	}
+	return nil
+}
+
+// MissedSlice is the slice of a scheduled start that was not made.
+type MissedSlice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Slice         *SliceRecord           `protobuf:"bytes,1,opt,name=slice,proto3" json:"slice,omitempty"`
+	DueMs         int64                  `protobuf:"varint,2,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MissedSlice) Reset() {
+	*x = MissedSlice{}
+	mi := &file_command_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MissedSlice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MissedSlice) ProtoMessage() {}
+
+func (x *MissedSlice) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MissedSlice.ProtoReflect.Descriptor instead.
+func (*MissedSlice) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *MissedSlice) GetSlice() *SliceRecord {
+	if x != nil {
+		return x.Slice
+	}
+	return nil
+}
+
+func (x *MissedSlice) GetDueMs() int64 {
+	if x != nil {
+		return x.DueMs
+	}
+	return 0
+}
+
 type InputDigest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Input         string                 `protobuf:"bytes,1,opt,name=input,proto3" json:"input,omitempty"`
@@ -1413,7 +1492,7 @@ type InputDigest struct {
 
 func (x *InputDigest) Reset() {
 	*x = InputDigest{}
-	mi := &file_command_proto_msgTypes[4]
+	mi := &file_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1504,7 @@ func (x *InputDigest) String() string {
 func (*InputDigest) ProtoMessage() {}
 
 func (x *InputDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[4]
+	mi := &file_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1517,7 @@ func (x *InputDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputDigest.ProtoReflect.Descriptor instead.
 func (*InputDigest) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{4}
+	return file_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *InputDigest) GetInput() string {
@@ -1466,7 +1545,7 @@ type ConfirmNotices struct {
 
 func (x *ConfirmNotices) Reset() {
 	*x = ConfirmNotices{}
-	mi := &file_command_proto_msgTypes[5]
+	mi := &file_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1478,7 +1557,7 @@ func (x *ConfirmNotices) String() string {
 func (*ConfirmNotices) ProtoMessage() {}
 
 func (x *ConfirmNotices) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[5]
+	mi := &file_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1491,7 +1570,7 @@ func (x *ConfirmNotices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmNotices.ProtoReflect.Descriptor instead.
 func (*ConfirmNotices) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{5}
+	return file_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ConfirmNotices) GetDelivered() []uint64 {
@@ -1519,7 +1598,7 @@ type NoticeProblem struct {
 
 func (x *NoticeProblem) Reset() {
 	*x = NoticeProblem{}
-	mi := &file_command_proto_msgTypes[6]
+	mi := &file_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1531,7 +1610,7 @@ func (x *NoticeProblem) String() string {
 func (*NoticeProblem) ProtoMessage() {}
 
 func (x *NoticeProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[6]
+	mi := &file_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1544,7 +1623,7 @@ func (x *NoticeProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoticeProblem.ProtoReflect.Descriptor instead.
 func (*NoticeProblem) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{6}
+	return file_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NoticeProblem) GetNotice() uint64 {
@@ -1579,7 +1658,7 @@ type Bootstrap struct {
 
 func (x *Bootstrap) Reset() {
 	*x = Bootstrap{}
-	mi := &file_command_proto_msgTypes[7]
+	mi := &file_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1591,7 +1670,7 @@ func (x *Bootstrap) String() string {
 func (*Bootstrap) ProtoMessage() {}
 
 func (x *Bootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[7]
+	mi := &file_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1604,7 +1683,7 @@ func (x *Bootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bootstrap.ProtoReflect.Descriptor instead.
 func (*Bootstrap) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{7}
+	return file_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Bootstrap) GetClusterId() string {
@@ -1635,7 +1714,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_command_proto_msgTypes[8]
+	mi := &file_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1726,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[8]
+	mi := &file_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1739,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{8}
+	return file_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RegisterNode) GetNodeJson() []byte {
@@ -1707,7 +1786,7 @@ type WriteJoinToken struct {
 
 func (x *WriteJoinToken) Reset() {
 	*x = WriteJoinToken{}
-	mi := &file_command_proto_msgTypes[9]
+	mi := &file_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1798,7 @@ func (x *WriteJoinToken) String() string {
 func (*WriteJoinToken) ProtoMessage() {}
 
 func (x *WriteJoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[9]
+	mi := &file_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1811,7 @@ func (x *WriteJoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteJoinToken.ProtoReflect.Descriptor instead.
 func (*WriteJoinToken) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{9}
+	return file_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WriteJoinToken) GetId() string {
@@ -1799,7 +1878,7 @@ type WriteMember struct {
 
 func (x *WriteMember) Reset() {
 	*x = WriteMember{}
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +1890,7 @@ func (x *WriteMember) String() string {
 func (*WriteMember) ProtoMessage() {}
 
 func (x *WriteMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +1903,7 @@ func (x *WriteMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteMember.ProtoReflect.Descriptor instead.
 func (*WriteMember) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{10}
+	return file_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WriteMember) GetMemberJson() []byte {
@@ -1884,7 +1963,7 @@ type WriteClusterToken struct {
 
 func (x *WriteClusterToken) Reset() {
 	*x = WriteClusterToken{}
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +1975,7 @@ func (x *WriteClusterToken) String() string {
 func (*WriteClusterToken) ProtoMessage() {}
 
 func (x *WriteClusterToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +1988,7 @@ func (x *WriteClusterToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteClusterToken.ProtoReflect.Descriptor instead.
 func (*WriteClusterToken) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{11}
+	return file_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WriteClusterToken) GetId() string {
@@ -1966,7 +2045,7 @@ type WritePool struct {
 
 func (x *WritePool) Reset() {
 	*x = WritePool{}
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +2057,7 @@ func (x *WritePool) String() string {
 func (*WritePool) ProtoMessage() {}
 
 func (x *WritePool) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +2070,7 @@ func (x *WritePool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WritePool.ProtoReflect.Descriptor instead.
 func (*WritePool) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{12}
+	return file_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WritePool) GetName() string {
@@ -2025,7 +2104,7 @@ type SetNodeEligibility struct {
 
 func (x *SetNodeEligibility) Reset() {
 	*x = SetNodeEligibility{}
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2037,7 +2116,7 @@ func (x *SetNodeEligibility) String() string {
 func (*SetNodeEligibility) ProtoMessage() {}
 
 func (x *SetNodeEligibility) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2050,7 +2129,7 @@ func (x *SetNodeEligibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeEligibility.ProtoReflect.Descriptor instead.
 func (*SetNodeEligibility) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{13}
+	return file_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetNodeEligibility) GetNode() string {
@@ -2081,7 +2160,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2172,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2185,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{14}
+	return file_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NodeLost) GetNode() string {
@@ -2154,7 +2233,7 @@ type RegisterJob struct {
 
 func (x *RegisterJob) Reset() {
 	*x = RegisterJob{}
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2245,7 @@ func (x *RegisterJob) String() string {
 func (*RegisterJob) ProtoMessage() {}
 
 func (x *RegisterJob) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2258,7 @@ func (x *RegisterJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterJob.ProtoReflect.Descriptor instead.
 func (*RegisterJob) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{15}
+	return file_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RegisterJob) GetRun() string {
@@ -2248,7 +2327,7 @@ type Share struct {
 
 func (x *Share) Reset() {
 	*x = Share{}
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2260,7 +2339,7 @@ func (x *Share) String() string {
 func (*Share) ProtoMessage() {}
 
 func (x *Share) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2273,7 +2352,7 @@ func (x *Share) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Share.ProtoReflect.Descriptor instead.
 func (*Share) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{16}
+	return file_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Share) GetHome() string {
@@ -2341,7 +2420,7 @@ type PutChunk struct {
 
 func (x *PutChunk) Reset() {
 	*x = PutChunk{}
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2353,7 +2432,7 @@ func (x *PutChunk) String() string {
 func (*PutChunk) ProtoMessage() {}
 
 func (x *PutChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2366,7 +2445,7 @@ func (x *PutChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunk.ProtoReflect.Descriptor instead.
 func (*PutChunk) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{17}
+	return file_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PutChunk) GetChunk() *wire.ManifestChunk {
@@ -2385,7 +2464,7 @@ type SealManifest struct {
 
 func (x *SealManifest) Reset() {
 	*x = SealManifest{}
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +2476,7 @@ func (x *SealManifest) String() string {
 func (*SealManifest) ProtoMessage() {}
 
 func (x *SealManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +2489,7 @@ func (x *SealManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealManifest.ProtoReflect.Descriptor instead.
 func (*SealManifest) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{18}
+	return file_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SealManifest) GetSeal() *wire.ManifestSeal {
@@ -2431,7 +2510,7 @@ type ApplyPlan struct {
 
 func (x *ApplyPlan) Reset() {
 	*x = ApplyPlan{}
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2522,7 @@ func (x *ApplyPlan) String() string {
 func (*ApplyPlan) ProtoMessage() {}
 
 func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2535,7 @@ func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPlan.ProtoReflect.Descriptor instead.
 func (*ApplyPlan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{19}
+	return file_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ApplyPlan) GetPlacements() []*Placement {
@@ -2482,7 +2561,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2573,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2586,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{20}
+	return file_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Placement) GetRun() string {
@@ -2569,7 +2648,7 @@ type CommitPartitions struct {
 
 func (x *CommitPartitions) Reset() {
 	*x = CommitPartitions{}
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2660,7 @@ func (x *CommitPartitions) String() string {
 func (*CommitPartitions) ProtoMessage() {}
 
 func (x *CommitPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2673,7 @@ func (x *CommitPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitPartitions.ProtoReflect.Descriptor instead.
 func (*CommitPartitions) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{21}
+	return file_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CommitPartitions) GetResults() []*wire.Results {
@@ -2618,7 +2697,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2709,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2722,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{22}
+	return file_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Release) GetNode() string {
@@ -2691,7 +2770,7 @@ type CancelRun struct {
 
 func (x *CancelRun) Reset() {
 	*x = CancelRun{}
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2782,7 @@ func (x *CancelRun) String() string {
 func (*CancelRun) ProtoMessage() {}
 
 func (x *CancelRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2795,7 @@ func (x *CancelRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRun.ProtoReflect.Descriptor instead.
 func (*CancelRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{23}
+	return file_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelRun) GetRun() string {
@@ -2740,7 +2819,7 @@ type RetryRun struct {
 
 func (x *RetryRun) Reset() {
 	*x = RetryRun{}
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2752,7 +2831,7 @@ func (x *RetryRun) String() string {
 func (*RetryRun) ProtoMessage() {}
 
 func (x *RetryRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +2844,7 @@ func (x *RetryRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRun.ProtoReflect.Descriptor instead.
 func (*RetryRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{24}
+	return file_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RetryRun) GetRun() string {
@@ -2817,7 +2896,7 @@ type InvalidateOutput struct {
 
 func (x *InvalidateOutput) Reset() {
 	*x = InvalidateOutput{}
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +2908,7 @@ func (x *InvalidateOutput) String() string {
 func (*InvalidateOutput) ProtoMessage() {}
 
 func (x *InvalidateOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +2921,7 @@ func (x *InvalidateOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidateOutput.ProtoReflect.Descriptor instead.
 func (*InvalidateOutput) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{25}
+	return file_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *InvalidateOutput) GetOutputs() *wire.Executions {
@@ -2875,7 +2954,7 @@ type SealResult struct {
 
 func (x *SealResult) Reset() {
 	*x = SealResult{}
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2887,7 +2966,7 @@ func (x *SealResult) String() string {
 func (*SealResult) ProtoMessage() {}
 
 func (x *SealResult) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2900,7 +2979,7 @@ func (x *SealResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResult.ProtoReflect.Descriptor instead.
 func (*SealResult) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{26}
+	return file_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SealResult) GetRequest() *wire.SealResultRequest {
@@ -2917,13 +2996,14 @@ type SetImageDigest struct {
 	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	Kind          wire.Kind              `protobuf:"varint,3,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"` // partition, or reduce, which has its own task
 	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`                    // level 4: what the user should know about the image; level 8: without digest, about the run
+	Region        string                 `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`                      // level 22: the digest is that of this region's share. It pins nothing, but must equal the others
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetImageDigest) Reset() {
 	*x = SetImageDigest{}
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2935,7 +3015,7 @@ func (x *SetImageDigest) String() string {
 func (*SetImageDigest) ProtoMessage() {}
 
 func (x *SetImageDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2948,7 +3028,7 @@ func (x *SetImageDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImageDigest.ProtoReflect.Descriptor instead.
 func (*SetImageDigest) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{27}
+	return file_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetImageDigest) GetRun() string {
@@ -2979,6 +3059,66 @@ func (x *SetImageDigest) GetWarning() string {
 	return ""
 }
 
+func (x *SetImageDigest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+// NoteStuck sends the alert about a run that no node can take. It needs level 22.
+type NoteStuck struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteStuck) Reset() {
+	*x = NoteStuck{}
+	mi := &file_command_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteStuck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteStuck) ProtoMessage() {}
+
+func (x *NoteStuck) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteStuck.ProtoReflect.Descriptor instead.
+func (*NoteStuck) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *NoteStuck) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *NoteStuck) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // NodePrepareFailed marks a run on a node. Its executions there are released at no cost, and placed elsewhere or
 // later.
 type NodePrepareFailed struct {
@@ -2996,7 +3136,7 @@ type NodePrepareFailed struct {
 
 func (x *NodePrepareFailed) Reset() {
 	*x = NodePrepareFailed{}
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3148,7 @@ func (x *NodePrepareFailed) String() string {
 func (*NodePrepareFailed) ProtoMessage() {}
 
 func (x *NodePrepareFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3161,7 @@ func (x *NodePrepareFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodePrepareFailed.ProtoReflect.Descriptor instead.
 func (*NodePrepareFailed) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{28}
+	return file_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *NodePrepareFailed) GetRun() string {
@@ -3082,7 +3222,7 @@ type AdvanceTime struct {
 
 func (x *AdvanceTime) Reset() {
 	*x = AdvanceTime{}
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3094,7 +3234,7 @@ func (x *AdvanceTime) String() string {
 func (*AdvanceTime) ProtoMessage() {}
 
 func (x *AdvanceTime) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3107,7 +3247,7 @@ func (x *AdvanceTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceTime.ProtoReflect.Descriptor instead.
 func (*AdvanceTime) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29}
+	return file_command_proto_rawDescGZIP(), []int{31}
 }
 
 // DeleteRun deletes a finished run and leaves a tombstone.
@@ -3124,7 +3264,7 @@ type DeleteRun struct {
 
 func (x *DeleteRun) Reset() {
 	*x = DeleteRun{}
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3276,7 @@ func (x *DeleteRun) String() string {
 func (*DeleteRun) ProtoMessage() {}
 
 func (x *DeleteRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3289,7 @@ func (x *DeleteRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRun.ProtoReflect.Descriptor instead.
 func (*DeleteRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30}
+	return file_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteRun) GetRun() string {
@@ -3183,7 +3323,7 @@ type ReapRuns struct {
 
 func (x *ReapRuns) Reset() {
 	*x = ReapRuns{}
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3195,7 +3335,7 @@ func (x *ReapRuns) String() string {
 func (*ReapRuns) ProtoMessage() {}
 
 func (x *ReapRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3208,7 +3348,7 @@ func (x *ReapRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReapRuns.ProtoReflect.Descriptor instead.
 func (*ReapRuns) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31}
+	return file_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReapRuns) GetRuns() []string {
@@ -3233,7 +3373,7 @@ type ChangeRun struct {
 
 func (x *ChangeRun) Reset() {
 	*x = ChangeRun{}
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3245,7 +3385,7 @@ func (x *ChangeRun) String() string {
 func (*ChangeRun) ProtoMessage() {}
 
 func (x *ChangeRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3258,7 +3398,7 @@ func (x *ChangeRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRun.ProtoReflect.Descriptor instead.
 func (*ChangeRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ChangeRun) GetRun() string {
@@ -3312,7 +3452,7 @@ type WriteSecret struct {
 
 func (x *WriteSecret) Reset() {
 	*x = WriteSecret{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3324,7 +3464,7 @@ func (x *WriteSecret) String() string {
 func (*WriteSecret) ProtoMessage() {}
 
 func (x *WriteSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3337,7 +3477,7 @@ func (x *WriteSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteSecret.ProtoReflect.Descriptor instead.
 func (*WriteSecret) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WriteSecret) GetWhat() WriteSecret_What {
@@ -3396,7 +3536,7 @@ type SetOperator struct {
 
 func (x *SetOperator) Reset() {
 	*x = SetOperator{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +3548,7 @@ func (x *SetOperator) String() string {
 func (*SetOperator) ProtoMessage() {}
 
 func (x *SetOperator) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +3561,7 @@ func (x *SetOperator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOperator.ProtoReflect.Descriptor instead.
 func (*SetOperator) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetOperator) GetIfIndex() uint64 {
@@ -3464,7 +3604,7 @@ type WriteQuota struct {
 
 func (x *WriteQuota) Reset() {
 	*x = WriteQuota{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3476,7 +3616,7 @@ func (x *WriteQuota) String() string {
 func (*WriteQuota) ProtoMessage() {}
 
 func (x *WriteQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3489,7 +3629,7 @@ func (x *WriteQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteQuota.ProtoReflect.Descriptor instead.
 func (*WriteQuota) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WriteQuota) GetNamespace() string {
@@ -3527,7 +3667,7 @@ type Autopilot struct {
 
 func (x *Autopilot) Reset() {
 	*x = Autopilot{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3539,7 +3679,7 @@ func (x *Autopilot) String() string {
 func (*Autopilot) ProtoMessage() {}
 
 func (x *Autopilot) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3552,7 +3692,7 @@ func (x *Autopilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Autopilot.ProtoReflect.Descriptor instead.
 func (*Autopilot) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Autopilot) GetCleanupDeadServers() bool {
@@ -3614,7 +3754,7 @@ type ChangeNode struct {
 
 func (x *ChangeNode) Reset() {
 	*x = ChangeNode{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3766,7 @@ func (x *ChangeNode) String() string {
 func (*ChangeNode) ProtoMessage() {}
 
 func (x *ChangeNode) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3779,7 @@ func (x *ChangeNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode.ProtoReflect.Descriptor instead.
 func (*ChangeNode) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ChangeNode) GetNode() string {
@@ -3734,7 +3874,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3886,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3899,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MoveOutputs) GetOutputs() *wire.Executions {
@@ -3808,7 +3948,7 @@ type WriteACL struct {
 
 func (x *WriteACL) Reset() {
 	*x = WriteACL{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3820,7 +3960,7 @@ func (x *WriteACL) String() string {
 func (*WriteACL) ProtoMessage() {}
 
 func (x *WriteACL) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3833,7 +3973,7 @@ func (x *WriteACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteACL.ProtoReflect.Descriptor instead.
 func (*WriteACL) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WriteACL) GetBootstrap() bool {
@@ -3896,7 +4036,7 @@ type ACLPolicy struct {
 
 func (x *ACLPolicy) Reset() {
 	*x = ACLPolicy{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3908,7 +4048,7 @@ func (x *ACLPolicy) String() string {
 func (*ACLPolicy) ProtoMessage() {}
 
 func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3921,7 +4061,7 @@ func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLPolicy.ProtoReflect.Descriptor instead.
 func (*ACLPolicy) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ACLPolicy) GetName() string {
@@ -3960,7 +4100,7 @@ type ACLToken struct {
 
 func (x *ACLToken) Reset() {
 	*x = ACLToken{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3972,7 +4112,7 @@ func (x *ACLToken) String() string {
 func (*ACLToken) ProtoMessage() {}
 
 func (x *ACLToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3985,7 +4125,7 @@ func (x *ACLToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLToken.ProtoReflect.Descriptor instead.
 func (*ACLToken) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ACLToken) GetAccessor() string {
@@ -4050,7 +4190,7 @@ type WriteNamespace struct {
 
 func (x *WriteNamespace) Reset() {
 	*x = WriteNamespace{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4062,7 +4202,7 @@ func (x *WriteNamespace) String() string {
 func (*WriteNamespace) ProtoMessage() {}
 
 func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4075,7 +4215,7 @@ func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteNamespace.ProtoReflect.Descriptor instead.
 func (*WriteNamespace) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WriteNamespace) GetName() string {
@@ -4114,7 +4254,7 @@ type AdoptOutputs struct {
 
 func (x *AdoptOutputs) Reset() {
 	*x = AdoptOutputs{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4126,7 +4266,7 @@ func (x *AdoptOutputs) String() string {
 func (*AdoptOutputs) ProtoMessage() {}
 
 func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4139,7 +4279,7 @@ func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AdoptOutputs) GetRun() string {
@@ -4188,7 +4328,7 @@ type NoteConflict struct {
 
 func (x *NoteConflict) Reset() {
 	*x = NoteConflict{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4340,7 @@ func (x *NoteConflict) String() string {
 func (*NoteConflict) ProtoMessage() {}
 
 func (x *NoteConflict) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4353,7 @@ func (x *NoteConflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteConflict.ProtoReflect.Descriptor instead.
 func (*NoteConflict) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NoteConflict) GetRun() string {
@@ -4282,7 +4422,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4434,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,7 +4447,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -4335,7 +4475,7 @@ type FollowAccess struct {
 
 func (x *FollowAccess) Reset() {
 	*x = FollowAccess{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4347,7 +4487,7 @@ func (x *FollowAccess) String() string {
 func (*FollowAccess) ProtoMessage() {}
 
 func (x *FollowAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4360,7 +4500,7 @@ func (x *FollowAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowAccess.ProtoReflect.Descriptor instead.
 func (*FollowAccess) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FollowAccess) GetCluster() string {
@@ -4408,7 +4548,7 @@ type ChangeShare struct {
 
 func (x *ChangeShare) Reset() {
 	*x = ChangeShare{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4420,7 +4560,7 @@ func (x *ChangeShare) String() string {
 func (*ChangeShare) ProtoMessage() {}
 
 func (x *ChangeShare) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4433,7 +4573,7 @@ func (x *ChangeShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShare.ProtoReflect.Descriptor instead.
 func (*ChangeShare) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{47}
+	return file_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ChangeShare) GetRun() string {
@@ -4499,7 +4639,7 @@ type RegionSilent struct {
 
 func (x *RegionSilent) Reset() {
 	*x = RegionSilent{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4511,7 +4651,7 @@ func (x *RegionSilent) String() string {
 func (*RegionSilent) ProtoMessage() {}
 
 func (x *RegionSilent) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4524,7 +4664,7 @@ func (x *RegionSilent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionSilent.ProtoReflect.Descriptor instead.
 func (*RegionSilent) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{48}
+	return file_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RegionSilent) GetRun() string {
@@ -4566,7 +4706,7 @@ type RemoveRegion struct {
 
 func (x *RemoveRegion) Reset() {
 	*x = RemoveRegion{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4578,7 +4718,7 @@ func (x *RemoveRegion) String() string {
 func (*RemoveRegion) ProtoMessage() {}
 
 func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4591,7 +4731,7 @@ func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRegion.ProtoReflect.Descriptor instead.
 func (*RemoveRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{49}
+	return file_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RemoveRegion) GetRegion() string {
@@ -4613,7 +4753,7 @@ type AcceptRegion struct {
 
 func (x *AcceptRegion) Reset() {
 	*x = AcceptRegion{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4625,7 +4765,7 @@ func (x *AcceptRegion) String() string {
 func (*AcceptRegion) ProtoMessage() {}
 
 func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4638,7 +4778,7 @@ func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRegion.ProtoReflect.Descriptor instead.
 func (*AcceptRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{50}
+	return file_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AcceptRegion) GetRegion() string {
@@ -4672,7 +4812,7 @@ type NodeOutOfMemory struct {
 
 func (x *NodeOutOfMemory) Reset() {
 	*x = NodeOutOfMemory{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4684,7 +4824,7 @@ func (x *NodeOutOfMemory) String() string {
 func (*NodeOutOfMemory) ProtoMessage() {}
 
 func (x *NodeOutOfMemory) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4697,7 +4837,7 @@ func (x *NodeOutOfMemory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeOutOfMemory.ProtoReflect.Descriptor instead.
 func (*NodeOutOfMemory) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{51}
+	return file_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *NodeOutOfMemory) GetNode() string {
@@ -4719,7 +4859,7 @@ type RejectTask struct {
 
 func (x *RejectTask) Reset() {
 	*x = RejectTask{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4731,7 +4871,7 @@ func (x *RejectTask) String() string {
 func (*RejectTask) ProtoMessage() {}
 
 func (x *RejectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4744,7 +4884,7 @@ func (x *RejectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectTask.ProtoReflect.Descriptor instead.
 func (*RejectTask) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{52}
+	return file_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RejectTask) GetRun() string {
@@ -4779,7 +4919,7 @@ type SliceRecord struct {
 
 func (x *SliceRecord) Reset() {
 	*x = SliceRecord{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4791,7 +4931,7 @@ func (x *SliceRecord) String() string {
 func (*SliceRecord) ProtoMessage() {}
 
 func (x *SliceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4804,7 +4944,7 @@ func (x *SliceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceRecord.ProtoReflect.Descriptor instead.
 func (*SliceRecord) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{53}
+	return file_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SliceRecord) GetValuesJson() []byte {
@@ -4835,7 +4975,7 @@ type UpdateSlice struct {
 
 func (x *UpdateSlice) Reset() {
 	*x = UpdateSlice{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4847,7 +4987,7 @@ func (x *UpdateSlice) String() string {
 func (*UpdateSlice) ProtoMessage() {}
 
 func (x *UpdateSlice) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4860,7 +5000,7 @@ func (x *UpdateSlice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSlice.ProtoReflect.Descriptor instead.
 func (*UpdateSlice) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{54}
+	return file_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *UpdateSlice) GetNamespace() string {
@@ -4913,7 +5053,7 @@ type BlockSlice struct {
 
 func (x *BlockSlice) Reset() {
 	*x = BlockSlice{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4925,7 +5065,7 @@ func (x *BlockSlice) String() string {
 func (*BlockSlice) ProtoMessage() {}
 
 func (x *BlockSlice) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4938,7 +5078,7 @@ func (x *BlockSlice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockSlice.ProtoReflect.Descriptor instead.
 func (*BlockSlice) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{55}
+	return file_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *BlockSlice) GetNamespace() string {
@@ -4995,7 +5135,7 @@ type SkipSlice struct {
 
 func (x *SkipSlice) Reset() {
 	*x = SkipSlice{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5147,7 @@ func (x *SkipSlice) String() string {
 func (*SkipSlice) ProtoMessage() {}
 
 func (x *SkipSlice) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5160,7 @@ func (x *SkipSlice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipSlice.ProtoReflect.Descriptor instead.
 func (*SkipSlice) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{56}
+	return file_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SkipSlice) GetNamespace() string {
@@ -5057,7 +5197,7 @@ type ForgetSlices struct {
 
 func (x *ForgetSlices) Reset() {
 	*x = ForgetSlices{}
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5069,7 +5209,7 @@ func (x *ForgetSlices) String() string {
 func (*ForgetSlices) ProtoMessage() {}
 
 func (x *ForgetSlices) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5082,7 +5222,7 @@ func (x *ForgetSlices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetSlices.ProtoReflect.Descriptor instead.
 func (*ForgetSlices) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{57}
+	return file_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ForgetSlices) GetNamespace() string {
@@ -5126,7 +5266,7 @@ type WriteUpload_BeginPack struct {
 
 func (x *WriteUpload_BeginPack) Reset() {
 	*x = WriteUpload_BeginPack{}
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5138,7 +5278,7 @@ func (x *WriteUpload_BeginPack) String() string {
 func (*WriteUpload_BeginPack) ProtoMessage() {}
 
 func (x *WriteUpload_BeginPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5194,7 +5334,7 @@ type WriteUpload_CommitPack struct {
 
 func (x *WriteUpload_CommitPack) Reset() {
 	*x = WriteUpload_CommitPack{}
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5206,7 +5346,7 @@ func (x *WriteUpload_CommitPack) String() string {
 func (*WriteUpload_CommitPack) ProtoMessage() {}
 
 func (x *WriteUpload_CommitPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5255,7 +5395,7 @@ type WriteUpload_Put struct {
 
 func (x *WriteUpload_Put) Reset() {
 	*x = WriteUpload_Put{}
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5267,7 +5407,7 @@ func (x *WriteUpload_Put) String() string {
 func (*WriteUpload_Put) ProtoMessage() {}
 
 func (x *WriteUpload_Put) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5314,7 +5454,7 @@ type WriteUpload_Expire struct {
 
 func (x *WriteUpload_Expire) Reset() {
 	*x = WriteUpload_Expire{}
-	mi := &file_command_proto_msgTypes[61]
+	mi := &file_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5326,7 +5466,7 @@ func (x *WriteUpload_Expire) String() string {
 func (*WriteUpload_Expire) ProtoMessage() {}
 
 func (x *WriteUpload_Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[61]
+	mi := &file_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +5499,7 @@ type WriteQuota_Amount struct {
 
 func (x *WriteQuota_Amount) Reset() {
 	*x = WriteQuota_Amount{}
-	mi := &file_command_proto_msgTypes[62]
+	mi := &file_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5371,7 +5511,7 @@ func (x *WriteQuota_Amount) String() string {
 func (*WriteQuota_Amount) ProtoMessage() {}
 
 func (x *WriteQuota_Amount) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[62]
+	mi := &file_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5384,7 +5524,7 @@ func (x *WriteQuota_Amount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteQuota_Amount.ProtoReflect.Descriptor instead.
 func (*WriteQuota_Amount) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35, 0}
+	return file_command_proto_rawDescGZIP(), []int{37, 0}
 }
 
 func (x *WriteQuota_Amount) GetResource() string {
@@ -5412,7 +5552,7 @@ type ChangeNode_Drain struct {
 
 func (x *ChangeNode_Drain) Reset() {
 	*x = ChangeNode_Drain{}
-	mi := &file_command_proto_msgTypes[63]
+	mi := &file_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5424,7 +5564,7 @@ func (x *ChangeNode_Drain) String() string {
 func (*ChangeNode_Drain) ProtoMessage() {}
 
 func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[63]
+	mi := &file_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5437,7 +5577,7 @@ func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Drain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Drain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37, 0}
+	return file_command_proto_rawDescGZIP(), []int{39, 0}
 }
 
 func (x *ChangeNode_Drain) GetDeadlineMs() int64 {
@@ -5457,7 +5597,7 @@ type ChangeNode_EndDrain struct {
 
 func (x *ChangeNode_EndDrain) Reset() {
 	*x = ChangeNode_EndDrain{}
-	mi := &file_command_proto_msgTypes[64]
+	mi := &file_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5469,7 +5609,7 @@ func (x *ChangeNode_EndDrain) String() string {
 func (*ChangeNode_EndDrain) ProtoMessage() {}
 
 func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[64]
+	mi := &file_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5482,7 +5622,7 @@ func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_EndDrain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_EndDrain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37, 1}
+	return file_command_proto_rawDescGZIP(), []int{39, 1}
 }
 
 func (x *ChangeNode_EndDrain) GetCancel() bool {
@@ -5502,7 +5642,7 @@ type ChangeNode_Purge struct {
 
 func (x *ChangeNode_Purge) Reset() {
 	*x = ChangeNode_Purge{}
-	mi := &file_command_proto_msgTypes[65]
+	mi := &file_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5514,7 +5654,7 @@ func (x *ChangeNode_Purge) String() string {
 func (*ChangeNode_Purge) ProtoMessage() {}
 
 func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[65]
+	mi := &file_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5527,7 +5667,7 @@ func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Purge.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Purge) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37, 2}
+	return file_command_proto_rawDescGZIP(), []int{39, 2}
 }
 
 func (x *ChangeNode_Purge) GetForce() bool {
@@ -5548,7 +5688,7 @@ type ChangeNode_Tell struct {
 
 func (x *ChangeNode_Tell) Reset() {
 	*x = ChangeNode_Tell{}
-	mi := &file_command_proto_msgTypes[66]
+	mi := &file_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5560,7 +5700,7 @@ func (x *ChangeNode_Tell) String() string {
 func (*ChangeNode_Tell) ProtoMessage() {}
 
 func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[66]
+	mi := &file_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5573,7 +5713,7 @@ func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Tell.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Tell) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37, 3}
+	return file_command_proto_rawDescGZIP(), []int{39, 3}
 }
 
 func (x *ChangeNode_Tell) GetAvoided() bool {
@@ -5604,7 +5744,7 @@ type AdoptOutputs_Source struct {
 
 func (x *AdoptOutputs_Source) Reset() {
 	*x = AdoptOutputs_Source{}
-	mi := &file_command_proto_msgTypes[67]
+	mi := &file_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5616,7 +5756,7 @@ func (x *AdoptOutputs_Source) String() string {
 func (*AdoptOutputs_Source) ProtoMessage() {}
 
 func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[67]
+	mi := &file_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5629,7 +5769,7 @@ func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs_Source.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs_Source) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43, 0}
+	return file_command_proto_rawDescGZIP(), []int{45, 0}
 }
 
 func (x *AdoptOutputs_Source) GetRun() string {
@@ -5665,7 +5805,7 @@ var File_command_proto protoreflect.FileDescriptor
 const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fsheaf.fsm.v1\x1a\n" +
-	"wire.proto\"\xde\x17\n" +
+	"wire.proto\"\x98\x18\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x127\n" +
 	"\tbootstrap\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.BootstrapH\x00R\tbootstrap\x12A\n" +
@@ -5724,7 +5864,9 @@ const file_command_proto_rawDesc = "" +
 	"blockSlice\x128\n" +
 	"\n" +
 	"skip_slice\x18L \x01(\v2\x17.sheaf.fsm.v1.SkipSliceH\x00R\tskipSlice\x12A\n" +
-	"\rforget_slices\x18M \x01(\v2\x1a.sheaf.fsm.v1.ForgetSlicesH\x00R\fforgetSlicesB\x06\n" +
+	"\rforget_slices\x18M \x01(\v2\x1a.sheaf.fsm.v1.ForgetSlicesH\x00R\fforgetSlices\x128\n" +
+	"\n" +
+	"note_stuck\x18N \x01(\v2\x17.sheaf.fsm.v1.NoteStuckH\x00R\tnoteStuckB\x06\n" +
 	"\x04body\"\xd1\x04\n" +
 	"\vWriteUpload\x12D\n" +
 	"\n" +
@@ -5765,7 +5907,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"WHAT_PAUSE\x10\x01\x12\x0f\n" +
 	"\vWHAT_RESUME\x10\x02\x12\x0f\n" +
-	"\vWHAT_DELETE\x10\x03\"\xd8\x04\n" +
+	"\vWHAT_DELETE\x10\x03\"\x8b\x05\n" +
 	"\rStartStanding\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5789,7 +5931,11 @@ const file_command_proto_rawDesc = "" +
 	"\x05cause\x18\x16 \x01(\tR\x05cause\x12\x1a\n" +
 	"\breplaces\x18\x17 \x01(\tR\breplaces\x12#\n" +
 	"\rstill_blocked\x18\x18 \x01(\bR\fstillBlocked\x12/\n" +
-	"\x05slice\x18\x19 \x01(\v2\x19.sheaf.fsm.v1.SliceRecordR\x05slice\";\n" +
+	"\x05slice\x18\x19 \x01(\v2\x19.sheaf.fsm.v1.SliceRecordR\x05slice\x121\n" +
+	"\x06missed\x18\x1a \x03(\v2\x19.sheaf.fsm.v1.MissedSliceR\x06missed\"U\n" +
+	"\vMissedSlice\x12/\n" +
+	"\x05slice\x18\x01 \x01(\v2\x19.sheaf.fsm.v1.SliceRecordR\x05slice\x12\x15\n" +
+	"\x06due_ms\x18\x02 \x01(\x03R\x05dueMs\";\n" +
 	"\vInputDigest\x12\x14\n" +
 	"\x05input\x18\x01 \x01(\tR\x05input\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\"g\n" +
@@ -5911,12 +6057,16 @@ const file_command_proto_rawDesc = "" +
 	"\x04note\x18\x03 \x01(\bR\x04note\"H\n" +
 	"\n" +
 	"SealResult\x12:\n" +
-	"\arequest\x18\x01 \x01(\v2 .sheaf.wire.v1.SealResultRequestR\arequest\"}\n" +
+	"\arequest\x18\x01 \x01(\v2 .sheaf.wire.v1.SealResultRequestR\arequest\"\x95\x01\n" +
 	"\x0eSetImageDigest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12'\n" +
 	"\x04kind\x18\x03 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x18\n" +
-	"\awarning\x18\x04 \x01(\tR\awarning\"\xd2\x01\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\x12\x16\n" +
+	"\x06region\x18\x05 \x01(\tR\x06region\"5\n" +
+	"\tNoteStuck\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xd2\x01\n" +
 	"\x11NodePrepareFailed\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -6124,7 +6274,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_command_proto_goTypes = []any{
 	(WriteStanding_What)(0),        // 0: sheaf.fsm.v1.WriteStanding.What
 	(RetryRun_Which)(0),            // 1: sheaf.fsm.v1.RetryRun.Which
@@ -6133,175 +6283,180 @@ var file_command_proto_goTypes = []any{
 	(*WriteUpload)(nil),            // 4: sheaf.fsm.v1.WriteUpload
 	(*WriteStanding)(nil),          // 5: sheaf.fsm.v1.WriteStanding
 	(*StartStanding)(nil),          // 6: sheaf.fsm.v1.StartStanding
-	(*InputDigest)(nil),            // 7: sheaf.fsm.v1.InputDigest
-	(*ConfirmNotices)(nil),         // 8: sheaf.fsm.v1.ConfirmNotices
-	(*NoticeProblem)(nil),          // 9: sheaf.fsm.v1.NoticeProblem
-	(*Bootstrap)(nil),              // 10: sheaf.fsm.v1.Bootstrap
-	(*RegisterNode)(nil),           // 11: sheaf.fsm.v1.RegisterNode
-	(*WriteJoinToken)(nil),         // 12: sheaf.fsm.v1.WriteJoinToken
-	(*WriteMember)(nil),            // 13: sheaf.fsm.v1.WriteMember
-	(*WriteClusterToken)(nil),      // 14: sheaf.fsm.v1.WriteClusterToken
-	(*WritePool)(nil),              // 15: sheaf.fsm.v1.WritePool
-	(*SetNodeEligibility)(nil),     // 16: sheaf.fsm.v1.SetNodeEligibility
-	(*NodeLost)(nil),               // 17: sheaf.fsm.v1.NodeLost
-	(*RegisterJob)(nil),            // 18: sheaf.fsm.v1.RegisterJob
-	(*Share)(nil),                  // 19: sheaf.fsm.v1.Share
-	(*PutChunk)(nil),               // 20: sheaf.fsm.v1.PutChunk
-	(*SealManifest)(nil),           // 21: sheaf.fsm.v1.SealManifest
-	(*ApplyPlan)(nil),              // 22: sheaf.fsm.v1.ApplyPlan
-	(*Placement)(nil),              // 23: sheaf.fsm.v1.Placement
-	(*CommitPartitions)(nil),       // 24: sheaf.fsm.v1.CommitPartitions
-	(*Release)(nil),                // 25: sheaf.fsm.v1.Release
-	(*CancelRun)(nil),              // 26: sheaf.fsm.v1.CancelRun
-	(*RetryRun)(nil),               // 27: sheaf.fsm.v1.RetryRun
-	(*InvalidateOutput)(nil),       // 28: sheaf.fsm.v1.InvalidateOutput
-	(*SealResult)(nil),             // 29: sheaf.fsm.v1.SealResult
-	(*SetImageDigest)(nil),         // 30: sheaf.fsm.v1.SetImageDigest
-	(*NodePrepareFailed)(nil),      // 31: sheaf.fsm.v1.NodePrepareFailed
-	(*AdvanceTime)(nil),            // 32: sheaf.fsm.v1.AdvanceTime
-	(*DeleteRun)(nil),              // 33: sheaf.fsm.v1.DeleteRun
-	(*ReapRuns)(nil),               // 34: sheaf.fsm.v1.ReapRuns
-	(*ChangeRun)(nil),              // 35: sheaf.fsm.v1.ChangeRun
-	(*WriteSecret)(nil),            // 36: sheaf.fsm.v1.WriteSecret
-	(*SetOperator)(nil),            // 37: sheaf.fsm.v1.SetOperator
-	(*WriteQuota)(nil),             // 38: sheaf.fsm.v1.WriteQuota
-	(*Autopilot)(nil),              // 39: sheaf.fsm.v1.Autopilot
-	(*ChangeNode)(nil),             // 40: sheaf.fsm.v1.ChangeNode
-	(*MoveOutputs)(nil),            // 41: sheaf.fsm.v1.MoveOutputs
-	(*WriteACL)(nil),               // 42: sheaf.fsm.v1.WriteACL
-	(*ACLPolicy)(nil),              // 43: sheaf.fsm.v1.ACLPolicy
-	(*ACLToken)(nil),               // 44: sheaf.fsm.v1.ACLToken
-	(*WriteNamespace)(nil),         // 45: sheaf.fsm.v1.WriteNamespace
-	(*AdoptOutputs)(nil),           // 46: sheaf.fsm.v1.AdoptOutputs
-	(*NoteConflict)(nil),           // 47: sheaf.fsm.v1.NoteConflict
-	(*RaiseLevel)(nil),             // 48: sheaf.fsm.v1.RaiseLevel
-	(*FollowAccess)(nil),           // 49: sheaf.fsm.v1.FollowAccess
-	(*ChangeShare)(nil),            // 50: sheaf.fsm.v1.ChangeShare
-	(*RegionSilent)(nil),           // 51: sheaf.fsm.v1.RegionSilent
-	(*RemoveRegion)(nil),           // 52: sheaf.fsm.v1.RemoveRegion
-	(*AcceptRegion)(nil),           // 53: sheaf.fsm.v1.AcceptRegion
-	(*NodeOutOfMemory)(nil),        // 54: sheaf.fsm.v1.NodeOutOfMemory
-	(*RejectTask)(nil),             // 55: sheaf.fsm.v1.RejectTask
-	(*SliceRecord)(nil),            // 56: sheaf.fsm.v1.SliceRecord
-	(*UpdateSlice)(nil),            // 57: sheaf.fsm.v1.UpdateSlice
-	(*BlockSlice)(nil),             // 58: sheaf.fsm.v1.BlockSlice
-	(*SkipSlice)(nil),              // 59: sheaf.fsm.v1.SkipSlice
-	(*ForgetSlices)(nil),           // 60: sheaf.fsm.v1.ForgetSlices
-	(*WriteUpload_BeginPack)(nil),  // 61: sheaf.fsm.v1.WriteUpload.BeginPack
-	(*WriteUpload_CommitPack)(nil), // 62: sheaf.fsm.v1.WriteUpload.CommitPack
-	(*WriteUpload_Put)(nil),        // 63: sheaf.fsm.v1.WriteUpload.Put
-	(*WriteUpload_Expire)(nil),     // 64: sheaf.fsm.v1.WriteUpload.Expire
-	(*WriteQuota_Amount)(nil),      // 65: sheaf.fsm.v1.WriteQuota.Amount
-	(*ChangeNode_Drain)(nil),       // 66: sheaf.fsm.v1.ChangeNode.Drain
-	(*ChangeNode_EndDrain)(nil),    // 67: sheaf.fsm.v1.ChangeNode.EndDrain
-	(*ChangeNode_Purge)(nil),       // 68: sheaf.fsm.v1.ChangeNode.Purge
-	(*ChangeNode_Tell)(nil),        // 69: sheaf.fsm.v1.ChangeNode.Tell
-	(*AdoptOutputs_Source)(nil),    // 70: sheaf.fsm.v1.AdoptOutputs.Source
-	(*wire.ManifestChunk)(nil),     // 71: sheaf.wire.v1.ManifestChunk
-	(*wire.ManifestSeal)(nil),      // 72: sheaf.wire.v1.ManifestSeal
-	(wire.Kind)(0),                 // 73: sheaf.wire.v1.Kind
-	(*wire.Results)(nil),           // 74: sheaf.wire.v1.Results
-	(*wire.Executions)(nil),        // 75: sheaf.wire.v1.Executions
-	(*wire.SealResultRequest)(nil), // 76: sheaf.wire.v1.SealResultRequest
-	(*wire.AccessChanges)(nil),     // 77: sheaf.wire.v1.AccessChanges
+	(*MissedSlice)(nil),            // 7: sheaf.fsm.v1.MissedSlice
+	(*InputDigest)(nil),            // 8: sheaf.fsm.v1.InputDigest
+	(*ConfirmNotices)(nil),         // 9: sheaf.fsm.v1.ConfirmNotices
+	(*NoticeProblem)(nil),          // 10: sheaf.fsm.v1.NoticeProblem
+	(*Bootstrap)(nil),              // 11: sheaf.fsm.v1.Bootstrap
+	(*RegisterNode)(nil),           // 12: sheaf.fsm.v1.RegisterNode
+	(*WriteJoinToken)(nil),         // 13: sheaf.fsm.v1.WriteJoinToken
+	(*WriteMember)(nil),            // 14: sheaf.fsm.v1.WriteMember
+	(*WriteClusterToken)(nil),      // 15: sheaf.fsm.v1.WriteClusterToken
+	(*WritePool)(nil),              // 16: sheaf.fsm.v1.WritePool
+	(*SetNodeEligibility)(nil),     // 17: sheaf.fsm.v1.SetNodeEligibility
+	(*NodeLost)(nil),               // 18: sheaf.fsm.v1.NodeLost
+	(*RegisterJob)(nil),            // 19: sheaf.fsm.v1.RegisterJob
+	(*Share)(nil),                  // 20: sheaf.fsm.v1.Share
+	(*PutChunk)(nil),               // 21: sheaf.fsm.v1.PutChunk
+	(*SealManifest)(nil),           // 22: sheaf.fsm.v1.SealManifest
+	(*ApplyPlan)(nil),              // 23: sheaf.fsm.v1.ApplyPlan
+	(*Placement)(nil),              // 24: sheaf.fsm.v1.Placement
+	(*CommitPartitions)(nil),       // 25: sheaf.fsm.v1.CommitPartitions
+	(*Release)(nil),                // 26: sheaf.fsm.v1.Release
+	(*CancelRun)(nil),              // 27: sheaf.fsm.v1.CancelRun
+	(*RetryRun)(nil),               // 28: sheaf.fsm.v1.RetryRun
+	(*InvalidateOutput)(nil),       // 29: sheaf.fsm.v1.InvalidateOutput
+	(*SealResult)(nil),             // 30: sheaf.fsm.v1.SealResult
+	(*SetImageDigest)(nil),         // 31: sheaf.fsm.v1.SetImageDigest
+	(*NoteStuck)(nil),              // 32: sheaf.fsm.v1.NoteStuck
+	(*NodePrepareFailed)(nil),      // 33: sheaf.fsm.v1.NodePrepareFailed
+	(*AdvanceTime)(nil),            // 34: sheaf.fsm.v1.AdvanceTime
+	(*DeleteRun)(nil),              // 35: sheaf.fsm.v1.DeleteRun
+	(*ReapRuns)(nil),               // 36: sheaf.fsm.v1.ReapRuns
+	(*ChangeRun)(nil),              // 37: sheaf.fsm.v1.ChangeRun
+	(*WriteSecret)(nil),            // 38: sheaf.fsm.v1.WriteSecret
+	(*SetOperator)(nil),            // 39: sheaf.fsm.v1.SetOperator
+	(*WriteQuota)(nil),             // 40: sheaf.fsm.v1.WriteQuota
+	(*Autopilot)(nil),              // 41: sheaf.fsm.v1.Autopilot
+	(*ChangeNode)(nil),             // 42: sheaf.fsm.v1.ChangeNode
+	(*MoveOutputs)(nil),            // 43: sheaf.fsm.v1.MoveOutputs
+	(*WriteACL)(nil),               // 44: sheaf.fsm.v1.WriteACL
+	(*ACLPolicy)(nil),              // 45: sheaf.fsm.v1.ACLPolicy
+	(*ACLToken)(nil),               // 46: sheaf.fsm.v1.ACLToken
+	(*WriteNamespace)(nil),         // 47: sheaf.fsm.v1.WriteNamespace
+	(*AdoptOutputs)(nil),           // 48: sheaf.fsm.v1.AdoptOutputs
+	(*NoteConflict)(nil),           // 49: sheaf.fsm.v1.NoteConflict
+	(*RaiseLevel)(nil),             // 50: sheaf.fsm.v1.RaiseLevel
+	(*FollowAccess)(nil),           // 51: sheaf.fsm.v1.FollowAccess
+	(*ChangeShare)(nil),            // 52: sheaf.fsm.v1.ChangeShare
+	(*RegionSilent)(nil),           // 53: sheaf.fsm.v1.RegionSilent
+	(*RemoveRegion)(nil),           // 54: sheaf.fsm.v1.RemoveRegion
+	(*AcceptRegion)(nil),           // 55: sheaf.fsm.v1.AcceptRegion
+	(*NodeOutOfMemory)(nil),        // 56: sheaf.fsm.v1.NodeOutOfMemory
+	(*RejectTask)(nil),             // 57: sheaf.fsm.v1.RejectTask
+	(*SliceRecord)(nil),            // 58: sheaf.fsm.v1.SliceRecord
+	(*UpdateSlice)(nil),            // 59: sheaf.fsm.v1.UpdateSlice
+	(*BlockSlice)(nil),             // 60: sheaf.fsm.v1.BlockSlice
+	(*SkipSlice)(nil),              // 61: sheaf.fsm.v1.SkipSlice
+	(*ForgetSlices)(nil),           // 62: sheaf.fsm.v1.ForgetSlices
+	(*WriteUpload_BeginPack)(nil),  // 63: sheaf.fsm.v1.WriteUpload.BeginPack
+	(*WriteUpload_CommitPack)(nil), // 64: sheaf.fsm.v1.WriteUpload.CommitPack
+	(*WriteUpload_Put)(nil),        // 65: sheaf.fsm.v1.WriteUpload.Put
+	(*WriteUpload_Expire)(nil),     // 66: sheaf.fsm.v1.WriteUpload.Expire
+	(*WriteQuota_Amount)(nil),      // 67: sheaf.fsm.v1.WriteQuota.Amount
+	(*ChangeNode_Drain)(nil),       // 68: sheaf.fsm.v1.ChangeNode.Drain
+	(*ChangeNode_EndDrain)(nil),    // 69: sheaf.fsm.v1.ChangeNode.EndDrain
+	(*ChangeNode_Purge)(nil),       // 70: sheaf.fsm.v1.ChangeNode.Purge
+	(*ChangeNode_Tell)(nil),        // 71: sheaf.fsm.v1.ChangeNode.Tell
+	(*AdoptOutputs_Source)(nil),    // 72: sheaf.fsm.v1.AdoptOutputs.Source
+	(*wire.ManifestChunk)(nil),     // 73: sheaf.wire.v1.ManifestChunk
+	(*wire.ManifestSeal)(nil),      // 74: sheaf.wire.v1.ManifestSeal
+	(wire.Kind)(0),                 // 75: sheaf.wire.v1.Kind
+	(*wire.Results)(nil),           // 76: sheaf.wire.v1.Results
+	(*wire.Executions)(nil),        // 77: sheaf.wire.v1.Executions
+	(*wire.SealResultRequest)(nil), // 78: sheaf.wire.v1.SealResultRequest
+	(*wire.AccessChanges)(nil),     // 79: sheaf.wire.v1.AccessChanges
 }
 var file_command_proto_depIdxs = []int32{
-	10, // 0: sheaf.fsm.v1.Command.bootstrap:type_name -> sheaf.fsm.v1.Bootstrap
-	11, // 1: sheaf.fsm.v1.Command.register_node:type_name -> sheaf.fsm.v1.RegisterNode
-	16, // 2: sheaf.fsm.v1.Command.set_node_eligibility:type_name -> sheaf.fsm.v1.SetNodeEligibility
-	17, // 3: sheaf.fsm.v1.Command.node_lost:type_name -> sheaf.fsm.v1.NodeLost
-	18, // 4: sheaf.fsm.v1.Command.register_job:type_name -> sheaf.fsm.v1.RegisterJob
-	20, // 5: sheaf.fsm.v1.Command.put_chunk:type_name -> sheaf.fsm.v1.PutChunk
-	21, // 6: sheaf.fsm.v1.Command.seal_manifest:type_name -> sheaf.fsm.v1.SealManifest
-	22, // 7: sheaf.fsm.v1.Command.apply_plan:type_name -> sheaf.fsm.v1.ApplyPlan
-	24, // 8: sheaf.fsm.v1.Command.commit_partitions:type_name -> sheaf.fsm.v1.CommitPartitions
-	25, // 9: sheaf.fsm.v1.Command.release:type_name -> sheaf.fsm.v1.Release
-	26, // 10: sheaf.fsm.v1.Command.cancel_run:type_name -> sheaf.fsm.v1.CancelRun
-	27, // 11: sheaf.fsm.v1.Command.retry_run:type_name -> sheaf.fsm.v1.RetryRun
-	28, // 12: sheaf.fsm.v1.Command.invalidate_output:type_name -> sheaf.fsm.v1.InvalidateOutput
-	29, // 13: sheaf.fsm.v1.Command.seal_result:type_name -> sheaf.fsm.v1.SealResult
-	30, // 14: sheaf.fsm.v1.Command.set_image_digest:type_name -> sheaf.fsm.v1.SetImageDigest
-	31, // 15: sheaf.fsm.v1.Command.node_prepare_failed:type_name -> sheaf.fsm.v1.NodePrepareFailed
-	32, // 16: sheaf.fsm.v1.Command.advance_time:type_name -> sheaf.fsm.v1.AdvanceTime
-	33, // 17: sheaf.fsm.v1.Command.delete_run:type_name -> sheaf.fsm.v1.DeleteRun
-	34, // 18: sheaf.fsm.v1.Command.reap_runs:type_name -> sheaf.fsm.v1.ReapRuns
-	35, // 19: sheaf.fsm.v1.Command.change_run:type_name -> sheaf.fsm.v1.ChangeRun
-	36, // 20: sheaf.fsm.v1.Command.write_secret:type_name -> sheaf.fsm.v1.WriteSecret
-	37, // 21: sheaf.fsm.v1.Command.set_operator:type_name -> sheaf.fsm.v1.SetOperator
-	40, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
-	41, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
-	42, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
-	45, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
-	46, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
-	47, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
-	48, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
-	49, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
-	50, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
-	51, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
-	52, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
-	53, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
+	11, // 0: sheaf.fsm.v1.Command.bootstrap:type_name -> sheaf.fsm.v1.Bootstrap
+	12, // 1: sheaf.fsm.v1.Command.register_node:type_name -> sheaf.fsm.v1.RegisterNode
+	17, // 2: sheaf.fsm.v1.Command.set_node_eligibility:type_name -> sheaf.fsm.v1.SetNodeEligibility
+	18, // 3: sheaf.fsm.v1.Command.node_lost:type_name -> sheaf.fsm.v1.NodeLost
+	19, // 4: sheaf.fsm.v1.Command.register_job:type_name -> sheaf.fsm.v1.RegisterJob
+	21, // 5: sheaf.fsm.v1.Command.put_chunk:type_name -> sheaf.fsm.v1.PutChunk
+	22, // 6: sheaf.fsm.v1.Command.seal_manifest:type_name -> sheaf.fsm.v1.SealManifest
+	23, // 7: sheaf.fsm.v1.Command.apply_plan:type_name -> sheaf.fsm.v1.ApplyPlan
+	25, // 8: sheaf.fsm.v1.Command.commit_partitions:type_name -> sheaf.fsm.v1.CommitPartitions
+	26, // 9: sheaf.fsm.v1.Command.release:type_name -> sheaf.fsm.v1.Release
+	27, // 10: sheaf.fsm.v1.Command.cancel_run:type_name -> sheaf.fsm.v1.CancelRun
+	28, // 11: sheaf.fsm.v1.Command.retry_run:type_name -> sheaf.fsm.v1.RetryRun
+	29, // 12: sheaf.fsm.v1.Command.invalidate_output:type_name -> sheaf.fsm.v1.InvalidateOutput
+	30, // 13: sheaf.fsm.v1.Command.seal_result:type_name -> sheaf.fsm.v1.SealResult
+	31, // 14: sheaf.fsm.v1.Command.set_image_digest:type_name -> sheaf.fsm.v1.SetImageDigest
+	33, // 15: sheaf.fsm.v1.Command.node_prepare_failed:type_name -> sheaf.fsm.v1.NodePrepareFailed
+	34, // 16: sheaf.fsm.v1.Command.advance_time:type_name -> sheaf.fsm.v1.AdvanceTime
+	35, // 17: sheaf.fsm.v1.Command.delete_run:type_name -> sheaf.fsm.v1.DeleteRun
+	36, // 18: sheaf.fsm.v1.Command.reap_runs:type_name -> sheaf.fsm.v1.ReapRuns
+	37, // 19: sheaf.fsm.v1.Command.change_run:type_name -> sheaf.fsm.v1.ChangeRun
+	38, // 20: sheaf.fsm.v1.Command.write_secret:type_name -> sheaf.fsm.v1.WriteSecret
+	39, // 21: sheaf.fsm.v1.Command.set_operator:type_name -> sheaf.fsm.v1.SetOperator
+	42, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
+	43, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
+	44, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
+	47, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
+	48, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
+	49, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
+	50, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
+	51, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
+	52, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
+	53, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
+	54, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
+	55, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
 	5,  // 34: sheaf.fsm.v1.Command.write_standing:type_name -> sheaf.fsm.v1.WriteStanding
 	6,  // 35: sheaf.fsm.v1.Command.start_standing:type_name -> sheaf.fsm.v1.StartStanding
-	8,  // 36: sheaf.fsm.v1.Command.confirm_notices:type_name -> sheaf.fsm.v1.ConfirmNotices
-	12, // 37: sheaf.fsm.v1.Command.write_join_token:type_name -> sheaf.fsm.v1.WriteJoinToken
+	9,  // 36: sheaf.fsm.v1.Command.confirm_notices:type_name -> sheaf.fsm.v1.ConfirmNotices
+	13, // 37: sheaf.fsm.v1.Command.write_join_token:type_name -> sheaf.fsm.v1.WriteJoinToken
 	4,  // 38: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
-	13, // 39: sheaf.fsm.v1.Command.write_member:type_name -> sheaf.fsm.v1.WriteMember
-	54, // 40: sheaf.fsm.v1.Command.node_out_of_memory:type_name -> sheaf.fsm.v1.NodeOutOfMemory
-	55, // 41: sheaf.fsm.v1.Command.reject_task:type_name -> sheaf.fsm.v1.RejectTask
-	57, // 42: sheaf.fsm.v1.Command.update_slice:type_name -> sheaf.fsm.v1.UpdateSlice
-	58, // 43: sheaf.fsm.v1.Command.block_slice:type_name -> sheaf.fsm.v1.BlockSlice
-	59, // 44: sheaf.fsm.v1.Command.skip_slice:type_name -> sheaf.fsm.v1.SkipSlice
-	60, // 45: sheaf.fsm.v1.Command.forget_slices:type_name -> sheaf.fsm.v1.ForgetSlices
-	61, // 46: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
-	62, // 47: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
-	63, // 48: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
-	64, // 49: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
-	0,  // 50: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
-	7,  // 51: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
-	56, // 52: sheaf.fsm.v1.StartStanding.slice:type_name -> sheaf.fsm.v1.SliceRecord
-	9,  // 53: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
-	14, // 54: sheaf.fsm.v1.WriteMember.cluster_token:type_name -> sheaf.fsm.v1.WriteClusterToken
-	19, // 55: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
-	71, // 56: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	72, // 57: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	23, // 58: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
-	73, // 59: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
-	74, // 60: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
-	75, // 61: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
-	75, // 62: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
-	1,  // 63: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
-	75, // 64: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
-	76, // 65: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
-	73, // 66: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
-	73, // 67: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
-	2,  // 68: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
-	39, // 69: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
-	15, // 70: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
-	38, // 71: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
-	65, // 72: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	65, // 73: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	66, // 74: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
-	67, // 75: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
-	68, // 76: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
-	69, // 77: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
-	75, // 78: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
-	43, // 79: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
-	44, // 80: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
-	70, // 81: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
-	77, // 82: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
-	75, // 83: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
-	75, // 84: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
-	71, // 85: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	72, // 86: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	73, // 87: sheaf.fsm.v1.RejectTask.kind:type_name -> sheaf.wire.v1.Kind
-	56, // 88: sheaf.fsm.v1.UpdateSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
-	56, // 89: sheaf.fsm.v1.BlockSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
-	56, // 90: sheaf.fsm.v1.SkipSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
-	91, // [91:91] is the sub-list for method output_type
-	91, // [91:91] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	14, // 39: sheaf.fsm.v1.Command.write_member:type_name -> sheaf.fsm.v1.WriteMember
+	56, // 40: sheaf.fsm.v1.Command.node_out_of_memory:type_name -> sheaf.fsm.v1.NodeOutOfMemory
+	57, // 41: sheaf.fsm.v1.Command.reject_task:type_name -> sheaf.fsm.v1.RejectTask
+	59, // 42: sheaf.fsm.v1.Command.update_slice:type_name -> sheaf.fsm.v1.UpdateSlice
+	60, // 43: sheaf.fsm.v1.Command.block_slice:type_name -> sheaf.fsm.v1.BlockSlice
+	61, // 44: sheaf.fsm.v1.Command.skip_slice:type_name -> sheaf.fsm.v1.SkipSlice
+	62, // 45: sheaf.fsm.v1.Command.forget_slices:type_name -> sheaf.fsm.v1.ForgetSlices
+	32, // 46: sheaf.fsm.v1.Command.note_stuck:type_name -> sheaf.fsm.v1.NoteStuck
+	63, // 47: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
+	64, // 48: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
+	65, // 49: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
+	66, // 50: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
+	0,  // 51: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
+	8,  // 52: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
+	58, // 53: sheaf.fsm.v1.StartStanding.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	7,  // 54: sheaf.fsm.v1.StartStanding.missed:type_name -> sheaf.fsm.v1.MissedSlice
+	58, // 55: sheaf.fsm.v1.MissedSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	10, // 56: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
+	15, // 57: sheaf.fsm.v1.WriteMember.cluster_token:type_name -> sheaf.fsm.v1.WriteClusterToken
+	20, // 58: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
+	73, // 59: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	74, // 60: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	24, // 61: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
+	75, // 62: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
+	76, // 63: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
+	77, // 64: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
+	77, // 65: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
+	1,  // 66: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
+	77, // 67: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
+	78, // 68: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
+	75, // 69: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
+	75, // 70: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
+	2,  // 71: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
+	41, // 72: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	16, // 73: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
+	40, // 74: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
+	67, // 75: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	67, // 76: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	68, // 77: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
+	69, // 78: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
+	70, // 79: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
+	71, // 80: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
+	77, // 81: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
+	45, // 82: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
+	46, // 83: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
+	72, // 84: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
+	79, // 85: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
+	77, // 86: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
+	77, // 87: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
+	73, // 88: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	74, // 89: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	75, // 90: sheaf.fsm.v1.RejectTask.kind:type_name -> sheaf.wire.v1.Kind
+	58, // 91: sheaf.fsm.v1.UpdateSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	58, // 92: sheaf.fsm.v1.BlockSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	58, // 93: sheaf.fsm.v1.SkipSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	94, // [94:94] is the sub-list for method output_type
+	94, // [94:94] is the sub-list for method input_type
+	94, // [94:94] is the sub-list for extension type_name
+	94, // [94:94] is the sub-list for extension extendee
+	0,  // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -6356,6 +6511,7 @@ func file_command_proto_init() {
 		(*Command_BlockSlice)(nil),
 		(*Command_SkipSlice)(nil),
 		(*Command_ForgetSlices)(nil),
+		(*Command_NoteStuck)(nil),
 	}
 	file_command_proto_msgTypes[1].OneofWrappers = []any{
 		(*WriteUpload_BeginPack_)(nil),
@@ -6363,8 +6519,8 @@ func file_command_proto_init() {
 		(*WriteUpload_Put_)(nil),
 		(*WriteUpload_Expire_)(nil),
 	}
-	file_command_proto_msgTypes[32].OneofWrappers = []any{}
-	file_command_proto_msgTypes[37].OneofWrappers = []any{
+	file_command_proto_msgTypes[34].OneofWrappers = []any{}
+	file_command_proto_msgTypes[39].OneofWrappers = []any{
 		(*ChangeNode_Drain_)(nil),
 		(*ChangeNode_EndDrain_)(nil),
 		(*ChangeNode_Purge_)(nil),
@@ -6376,7 +6532,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   68,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

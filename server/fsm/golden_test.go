@@ -62,6 +62,7 @@ var laterScript = []string{
 	"member first",
 	"level 17", "out-of-memory n3", "reject-task c no-image",
 	"level 18", "slice update thumbs 1", "slice block thumbs 2", "slice skip thumbs 2", "slice forget thumbs 1",
+	"level 22", "stuck c no-node",
 }
 
 // runGolden runs a script and returns its log.

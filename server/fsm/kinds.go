@@ -74,6 +74,7 @@ var kinds = [...]kind{
 	newKind(75, (*step).blockSlice, changesSlices),
 	newKind(76, (*step).skipSlice, changesSlices),
 	newKind(77, (*step).forgetSlices, changesSlices),
+	newKind(78, (*step).noteStuck, noEffects),
 }
 
 // newKind returns the row for commands with a body of type T.
@@ -116,6 +117,7 @@ func (*NodeLost) isBody()           {}
 func (*NodeOutOfMemory) isBody()    {}
 func (*NodePrepareFailed) isBody()  {}
 func (*NoteConflict) isBody()       {}
+func (*NoteStuck) isBody()          {}
 func (*PutChunk) isBody()           {}
 func (*RaiseLevel) isBody()         {}
 func (*ReapRuns) isBody()           {}

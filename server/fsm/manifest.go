@@ -142,8 +142,11 @@ func (s *step) sealManifest(c *SealManifest) error {
 	s.reply.Sealed, s.reply.Contiguous = true, k.Chunks
 	s.reply.Verdict = wire.Verdict_VERDICT_COMMITTED
 	if input := recordVersions(r, k); input != "" {
-		s.stop(r, state.StopSplit, fmt.Sprintf("regions have different versions of broadcast input %q: "+
-			"copy it with `rsync -a`, which keeps the modification times, or upload it", input))
+		remedy := "copy it with `rsync -a`, which keeps the modification times, or upload it"
+		if slices.ContainsFunc(r.Job.Inputs, func(in sheaf.Input) bool { return in.Name == input && in.ByContent }) {
+			remedy = "copy one of them to the others, or upload it"
+		}
+		s.stop(r, state.StopSplit, fmt.Sprintf("regions have different versions of broadcast input %q: %s", input, remedy))
 		return nil
 	}
 	if r.Spread != nil && !s.finishListing(r, k) {

@@ -57,7 +57,8 @@ func (s *step) registerJob(c *RegisterJob) error {
 	if err := s.checkQuota(job, c.Share != nil); err != nil {
 		return err
 	}
-	r := &state.Run{ID: id, Job: job, JobJSON: c.JobJson, Status: sheaf.RunPending, Generation: 1, SubmittedMs: s.TimeMs()}
+	r := &state.Run{ID: id, Job: job, JobJSON: c.JobJson, Status: sheaf.RunPending, Generation: 1, SubmittedMs: s.TimeMs(),
+		HasDefaults: s.Level() >= level.Defaults}
 	switch {
 	case job.Type == sheaf.JobOps:
 		if err := s.bindToNodes(r); err != nil {
@@ -190,6 +191,25 @@ func (s *step) reapRuns(c *ReapRuns) error {
 	return nil
 }
 
+// compareImages fails a run if a region has another image than the home, or than the first region that has reported one.
+func (s *step) compareImages(r *state.RunTxn, own state.RegionImage) {
+	if r.Status.Terminal() || r.Stopping() {
+		return
+	}
+	if r.RegionImage.Digest == "" {
+		r.Change().RegionImage = own
+	}
+	other := r.RegionImage
+	if r.Image != "" && r.Spread != nil {
+		other = state.RegionImage{Region: r.Spread.Home, Digest: r.Image}
+	}
+	if other.Digest != own.Digest {
+		s.stop(r, state.StopPrepare, fmt.Sprintf(
+			"region %s has the image %s, and region %s has %s: give all the same, or name it by its digest",
+			own.Region, own.Digest, other.Region, other.Digest))
+	}
+}
+
 // setImageDigest pins the image of a run. Without a digest, it adds a node's warning to the run.
 func (s *step) setImageDigest(c *SetImageDigest) error {
 	r := s.Run(sheaf.RunID(c.Run))
@@ -203,6 +223,9 @@ func (s *step) setImageDigest(c *SetImageDigest) error {
 		return nil
 	case c.Digest == "":
 		return sheaf.Invalid.New("the digest is empty")
+	case c.Region != "":
+		s.compareImages(r, state.RegionImage{Region: c.Region, Digest: c.Digest})
+		return nil
 	}
 	pinned := r.Image
 	if c.Kind == wire.Kind_KIND_REDUCE {
@@ -216,6 +239,9 @@ func (s *step) setImageDigest(c *SetImageDigest) error {
 	default:
 		r.Change().Image = c.Digest
 		pinned = c.Digest
+		if r.RegionImage.Digest != "" {
+			s.compareImages(r, r.RegionImage)
+		}
 	}
 	s.reply.Digest = pinned
 	if pinned != c.Digest {

@@ -31,7 +31,7 @@ import (
 //	job R rows=N · chunk R - 0 SEQ FIRST COUNT [TEXT]  rows of its table
 //	sealed R N ATTEMPT [TEXT [CID]]  seal the result · published R N ATTEMPT [TEXT]
 //	secret put|grant|reseal|delete NAMESPACE NAME [SEALED] [JOB…]  grant takes no value
-//	prepare-failed R N [invalid] · image R DIGEST · delete R · reap R
+//	prepare-failed R N [invalid] · image R DIGEST [REGION] · stuck R REASON · delete R · reap R
 //	change R [held=true|false] [priority=N] [parallelism=N] [management]
 //	quota NAMESPACE RESOURCE=N · job R cores=N · result R N 0@1=preempted   a limit, in thousandths for cores
 //	autopilot MIN_QUORUM [INDEX]   other settings have their defaults, but cleanup is off
@@ -54,7 +54,7 @@ import (
 //	job R notify=EVENT,… · confirm NUMBER … [NUMBER=PROBLEM|NUMBER=gave-up …] · notices   notices for the receiver in secret hook
 //	standing put NAME NEXT [RULE [EVENT,…]] · standing pause|delete NAME · standing resume NAME NEXT   a job with a schedule
 //	standing watch NAME [JOB,…]                      a job with a trigger, for new results of these jobs or files
-//	start NAME RUN|- [due=MS] [next=MS] [late=MS] [skip=WHY] [data|changed=INPUT:DIGEST,…]
+//	start NAME RUN|- [due=MS] [next=MS] [late=MS] [skip=WHY] [missed=DAY,…] [data|changed=INPUT:DIGEST,…]
 //	upload … · uploads                               see script.upload
 //	time +1s · show R · nodes · settings · access · schedules
 type script struct {
@@ -300,7 +300,9 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		}
 		return &fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: c}}
 	case "image":
-		return &fsm.Command{Body: &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: arg(1), Digest: arg(2)}}}
+		return fsm.NewCommand(&fsm.SetImageDigest{Run: arg(1), Digest: arg(2), Region: arg(3)})
+	case "stuck":
+		return fsm.NewCommand(&fsm.NoteStuck{Run: arg(1), Reason: arg(2)})
 	case "delete":
 		return &fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: arg(1), More: f[min(2, len(f)):]}}}
 	case "reap":

@@ -158,6 +158,20 @@ func (s *step) recordStart(x *state.Standing, c *StartStanding) {
 	s.recordRun(x, values, run)
 }
 
+// recordMissed adds the slices of starts that were not made to x, which must be a copy. It reports whether any of them is new.
+func (s *step) recordMissed(x *state.Standing, missed []*MissedSlice) (isAnyNew bool) {
+	for _, m := range missed {
+		if x.Slices == nil || len(x.Slices.All) >= sheaf.MaxSlices {
+			break
+		}
+		if slice := x.Slices.Edit(m.Slice.values()); slice.HasValues() && !slice.HasRun() && !slice.IsSkipped() {
+			slice.MissedMs, slice.HasFailed, isAnyNew = m.DueMs, true, true
+			s.putSlice(x, slice)
+		}
+	}
+	return isAnyNew
+}
+
 // recordEnd records the end of a run in the slices of its job.
 func (s *step) recordEnd(r *state.Run) {
 	old := s.Standing(r.Job.Namespace, r.Job.Name)

@@ -54,6 +54,10 @@ func (s *script) startStanding(f []string) *fsm.Command {
 				input, digest, _ := strings.Cut(one, ":")
 				c.Data = append(c.Data, &fsm.InputDigest{Input: input, Digest: []byte(digest)})
 			}
+		case "missed":
+			for day := range strings.SplitSeq(value, ",") {
+				c.Missed = append(c.Missed, &fsm.MissedSlice{Slice: fsm.NewSliceRecord(sheaf.Params{"day": day}, nil), DueMs: c.DueMs})
+			}
 		case "day": // a parameter that the start sets
 			c.JobJson = s.startedJob(f[1], value)
 		default:

@@ -31,6 +31,7 @@ const maxHandshakes = 1024
 // Config configures a Gateway.
 type Config struct {
 	Region   string
+	ACL      bool // the API checks tokens
 	Dialer   wire.Dialer
 	Snapshot func() *state.Snapshot
 	// Leader returns the RPC address of the leader, "" if there is none, and whether it is this server.

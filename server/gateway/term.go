@@ -103,7 +103,7 @@ func (t *term) admit(ctx context.Context, conn *wire.WatchedConn, hello *tunnel.
 	default:
 		return nil, sheaf.Unavailable.Errorf("this server does not support connections for %.32q", hello.Purpose)
 	}
-	reply := tunnel.Reply{Node: hello.Node(), Name: peer.Identity.Name, Pool: token.Pool}
+	reply := tunnel.Reply{Node: hello.Node(), Name: peer.Identity.Name, Pool: token.Pool, ACL: t.ACL}
 	if pool := t.Snapshot().Pool(token.Pool); pool != nil {
 		reply.Cores, reply.Memory = pool.Node.Cores, pool.Node.Memory
 	}

@@ -139,6 +139,9 @@ func New(c Config) *Term {
 		Term: c.Number, Lease: c.Lease, Log: t, Snapshot: env.Snapshot, Verify: c.Log.VerifyLeader, Barrier: c.Log.Barrier,
 		Renew: t.renew, NowMs: env.Clock.NowMs, Observer: t, Unstarted: t.Tracker.Unstarted, Logger: c.Logger, Restored: c.Restored,
 		Holders: func(snap *state.Snapshot) []*state.Node { return t.Evaluator.Holders(snap) }, Rejections: t.rejections,
+		CheckListing: func(ctx context.Context, r *state.Run) error {
+			return placement.CompareUnshared(ctx, env.Snapshot(), r, c.Node)
+		},
 		Federation: federation, ConnectRegion: func(region string) (*grpc.ClientConn, error) { return c.Federation.Connect(region) },
 	})
 	plans := planner.New(t, env.Snapshot, t.placed)
@@ -181,6 +184,7 @@ func New(c Config) *Term {
 		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor, t.balancer, t.Prober,
 		notify.NewDispatcher(env, c.Post), tokenReaper{env}, grantReaper{env},
 		&nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},
+		&placement.StuckWatcher{Loop: control.NewLoop(env), Evaluator: t.Evaluator},
 		&rejection.Watcher{Loop: control.NewLoop(env), Judge: t.rejections},
 	)
 	return t

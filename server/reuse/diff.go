@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -52,7 +53,7 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, 
 		d.commonReasons = []string{"no earlier run of the job had reuse"}
 	default:
 		d.last = earlier[0]
-		planned := facts(job, d.last.Image, partitions)
+		planned := facts(job, d.last.Image, partitions, snap.Level() >= level.Defaults)
 		if err := d.index(ctx, m, newOutputs(snap, nodes, m), earlier, sheaf.TaskKey(planned), stamped); err != nil {
 			return err
 		}

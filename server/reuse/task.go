@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/schemes"
@@ -27,14 +28,33 @@ const (
 func Key(r *state.Run) [32]byte { return sheaf.TaskKey(Facts(r)) }
 
 // Facts returns the facts that go into Key.
-func Facts(r *state.Run) []sheaf.TaskFact { return facts(r.Job, r.Image, int(r.Manifest.Partitions)) }
+func Facts(r *state.Run) []sheaf.TaskFact {
+	return facts(r.Job, r.Image, int(r.Manifest.Partitions), r.HasDefaults)
+}
 
-func facts(job *sheaf.Job, image string, partitions int) []sheaf.TaskFact {
+func facts(job *sheaf.Job, image string, partitions int, hasDefaults bool) []sheaf.TaskFact {
 	all := sheaf.TaskFacts(job, image, partitions)
+	if !hasDefaults && mayBeFalsified(job) {
+		all = append(all, sheaf.TaskFact{Name: "the checks of shell", Value: "none"})
+	}
 	if job.Split != nil && job.Task.Mentions(countVariable) { // without a split, the fingerprints have the count
 		all = append(all, sheaf.TaskFact{Name: "SHEAF" + countVariable, Value: strconv.Itoa(partitions)})
 	}
 	return all
+}
+
+// mayBeFalsified reports whether a job's shell may have succeeded with a wrong output while its inputs were links, and failures in
+// substitutions were ignored.
+func mayBeFalsified(job *sheaf.Job) bool {
+	if !job.Task.IsShell() {
+		return false
+	}
+	var inputs []string
+	for _, in := range job.Inputs {
+		inputs = append(inputs, in.Name)
+	}
+	script, _ := job.Task.Config["args"].([]any)[1].(string)
+	return shellscript.DependsOnChecks(strings.ReplaceAll(script, "$${", "${"), inputs)
 }
 
 // manifests reads the IDs of partitions, for comparison with those of one job.

@@ -69,6 +69,8 @@ type HubConfig struct {
 	Rejections Rejections
 	// Unstarted returns the executions in lost that a node cannot have started before it restarted. It may be nil.
 	Unstarted func(node sheaf.NodeID, lost *wire.Executions) *wire.Executions
+	// CheckListing returns an error if a run must not begin with the files that one node has listed. It may be nil.
+	CheckListing func(context.Context, *state.Run) error
 	// Holders returns the nodes to which transient clients may push results.
 	Holders func(*state.Snapshot) []*state.Node
 	Logger  *slog.Logger

@@ -163,6 +163,10 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 			return nil
 		}
 		pinned := r.Image
+		region, isRegion := sheaf.RegionOfNode(s.node)
+		if !isRegion {
+			region = ""
+		}
 		if p.Kind == wire.Kind_KIND_REDUCE {
 			pinned = r.Reduce.Image
 		}
@@ -170,7 +174,7 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 			return nil
 		}
 		c.Body = &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{
-			Run: p.Run, Digest: p.Digest, Kind: p.Kind, Warning: p.Warning,
+			Run: p.Run, Digest: p.Digest, Kind: p.Kind, Warning: p.Warning, Region: region,
 		}}
 	case p.Warning != "":
 		return s.warn(ctx, p.Run, p.Warning)

@@ -170,6 +170,11 @@ func (s *Service) putManifest(st grpc.BidiStreamingServer[wire.PutManifestReques
 			if err := authorizeNode(st.Context(), h.Snapshot(), sheaf.NodeID(b.Seal.GetNode())); err != nil {
 				return err
 			}
+			if r := h.Snapshot().Run(sheaf.RunID(b.Seal.GetRun())); r != nil && r.Split.Active && h.CheckListing != nil {
+				if err := h.CheckListing(st.Context(), r); err != nil {
+					return err
+				}
+			}
 			h.Observer.Locality(b.Seal, req.Locality)
 			c.Body = &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: b.Seal}}
 		default:

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/jobspec/fixedpath"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -49,11 +51,12 @@ func (c *reasonSet) reasons() []Reason {
 // filter returns the nodes that can do the work, by ID, with their slots.
 func filter(r *Request) ([]candidate, Explanation) {
 	inputs, required := match.Inputs(r.Job), match.ForJob(r.Job)
+	needsMounts := sync.OnceValue(func() string { return fixedpath.Obstacle(r.Job) })
 	var rejected reasonSet
 	var candidates []candidate
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
-		if code, reason := rejectNode(r, n, required); code != "" {
+		if code, reason := rejectNode(r, n, required, needsMounts); code != "" {
 			rejected.add(code, reason, n.ID)
 			continue
 		}
@@ -108,7 +111,7 @@ func preferLocal(r *Request, candidates []candidate) []Reason {
 }
 
 // rejectNode returns why a node cannot do the work, regardless of its other work.
-func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string) {
+func rejectNode(r *Request, n *Node, required *match.Requirement, needsMounts func() string) (Code, string) {
 	switch {
 	case n.Status == sheaf.NodeDown:
 		return Down, "is down"
@@ -139,6 +142,9 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 		if code, reason := required.Check(n.Node, n.LogLevel); code != "" {
 			return code, reason
 		}
+		if reason := rejectDriver(r, n, needsMounts); reason != "" {
+			return Unsuitable, reason
+		}
 	}
 	if code, reason := rejectTransient(r, n); code != "" {
 		return code, reason
@@ -155,6 +161,22 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 		return Prepare, "could not prepare the task: " + n.PrepareError
 	}
 	return "", ""
+}
+
+// rejectDriver returns why the node's driver would run the task wrongly, or not at all. Package match cannot tell, because it is a part
+// of the state machine. That binds an ops run to such a node too, so there the client fails the task.
+func rejectDriver(r *Request, n *Node, needsMounts func() string) string {
+	i := slices.IndexFunc(n.Drivers, func(d sheaf.NodeDriver) bool { return d.Name == r.Job.Task.Driver })
+	if i < 0 || r.Job.Type == sheaf.JobOps {
+		return ""
+	}
+	switch d := n.Drivers[i]; {
+	case d.Attributes[sheaf.ExecIsolationAttribute] == sheaf.OnlyAdministrators && !r.Job.Administrator:
+		return sheaf.OnlyAdministratorsReason
+	case d.Attributes["driver."+d.Name+".mounts"] == "none":
+		return needsMounts()
+	}
+	return ""
 }
 
 // rejectTransient returns why a transient client cannot do work whose requirements it meets.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/sheaf-run/agent/jobspec/fixedpath"
 	"github.com/sheaf-run/agent/server/match"
 )
 
@@ -38,7 +39,7 @@ func awaitsReachableNode(r *Request) bool {
 			return false
 		}
 		n.Joined, n.Suspected = true, false
-		code, _ := rejectNode(r, &n, required)
+		code, _ := rejectNode(r, &n, required, func() string { return fixedpath.Obstacle(r.Job) })
 		return code == ""
 	})
 }

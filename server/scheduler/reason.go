@@ -31,15 +31,16 @@ const (
 	Disk               = match.Disk
 	Pids               = match.Pids
 	Devices            = match.Devices
-	Pinned        Code = "pinned"         // the work is bound to another node's files
-	OtherRegion   Code = "elsewhere"      // another region, for work that stays in the home region
-	Rejecting     Code = "refusing"       // the client reports that it takes no work
-	Prepare       Code = "prepare_failed" // the node could not prepare the image or module
-	Unreachable   Code = "unreachable"    // nobody could read its outputs, and another node can take the work
-	Full          Code = "full"           // suitable, but has its share of this run already
-	Failing       Code = "failing"        // executions of other runs fail there, so that other nodes come first
-	Narrow        Code = "narrow"         // runs fewer executions than fit, by what it has measured of them
-	DataLocality  Code = "near"           // has data of the run: a reason for the node, not against it
+	Unsuitable    Code = "unsuitable_driver" // the task needs mounts or isolation that the driver lacks there
+	Pinned        Code = "pinned"            // the work is bound to another node's files
+	OtherRegion   Code = "elsewhere"         // another region, for work that stays in the home region
+	Rejecting     Code = "refusing"          // the client reports that it takes no work
+	Prepare       Code = "prepare_failed"    // the node could not prepare the image or module
+	Unreachable   Code = "unreachable"       // nobody could read its outputs, and another node can take the work
+	Full          Code = "full"              // suitable, but has its share of this run already
+	Failing       Code = "failing"           // executions of other runs fail there, so that other nodes come first
+	Narrow        Code = "narrow"            // runs fewer executions than fit, by what it has measured of them
+	DataLocality  Code = "near"              // has data of the run: a reason for the node, not against it
 )
 
 // Reason explains why one or more nodes take no further work of a run.

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -92,6 +93,7 @@ func (s *Scheduler) start(ctx context.Context, snap *state.Snapshot, x *state.St
 		c.Run, c.Home = string(sheaf.NewRunID(x.Name)), s.poller.home
 		c.Slice, c.Data = slice, s.poller.InputDigests(ctx, x, job)
 	}
+	c.Missed = s.missedSlices(snap, x, c)
 	c.StillBlocked = s.poller.StaysBlocked(x)
 	reply, err := s.Propose(ctx, c)
 	if err == nil && c.Run != "" {
@@ -101,4 +103,21 @@ func (s *Scheduler) start(ctx context.Context, snap *state.Snapshot, x *state.St
 		return nil // the start waits, or the job was changed meanwhile
 	}
 	return err
+}
+
+// missedSlices returns the slices of the starts that a command skips. A follower gets its slices from the jobs above, and misses none.
+func (s *Scheduler) missedSlices(snap *state.Snapshot, x *state.Standing, c *fsm.StartStanding) (missed []*fsm.MissedSlice) {
+	if snap.Level() < level.Defaults || len(x.Job().Follows()) > 0 {
+		return nil
+	}
+	for _, due := range periodic.Missed(x.Job(), c) {
+		job, err := periodic.JobForRun(x.Job(), due, s.poller.regionName())
+		if err != nil {
+			continue // that start would have failed
+		}
+		if slice := snap.SliceReader(x.Namespace).Derive(&state.Run{Job: job}); slice.HasValues() {
+			missed = append(missed, &fsm.MissedSlice{Slice: fsm.NewSliceRecord(slice.Values, nil), DueMs: due.UnixMilli()})
+		}
+	}
+	return missed
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -203,7 +204,8 @@ func (p *Poller) pickNode(job *sheaf.Job, j *polledJob) (*state.Node, error) {
 	p.mu.Lock()
 	last := j.node
 	p.mu.Unlock()
-	if n := p.Snapshot().Node(last); n != nil && n.Status == sheaf.NodeReady {
+	required, _ := level.ForJob(job) // the job may have changed since
+	if n := p.Snapshot().Node(last); n != nil && n.Status == sheaf.NodeReady && level.ForNode(n.Attributes) >= required {
 		return n, nil
 	}
 	id, err := p.cluster.FindReader(job)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/go-memdb"
 
@@ -83,7 +84,7 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 			after = append(after, dependency)
 		}
 	}
-	reads, err := resolveReads(s.txn(), &job, after, level.Newest)
+	reads, err := resolveReads(s.txn(), &job, after, max(s.Level(), level.Floor))
 	if err != nil || len(reads) == 0 {
 		return job, nil, err
 	}
@@ -140,7 +141,7 @@ func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run, logLeve
 	for row := it.Next(); row != nil; row = it.Next() {
 		r := row.(*Run)
 		if r.CompleteAt(logLevel) {
-			return r, nil
+			return latestDated(r, it, logLevel), nil
 		}
 		if latest == nil || latest.Share != nil && r.Share == nil && logLevel >= level.Shares {
 			latest = r
@@ -155,6 +156,66 @@ func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run, logLeve
 	}
 	return nil, sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to read a result from", name, namespace).
 		WithHint("run that job first")
+}
+
+// latestDated returns the run with the latest date among newest and the complete ones that were submitted before it.
+func latestDated(newest *Run, earlier memdb.ResultIterator, logLevel uint32) *Run {
+	if p := newest.Job.Params(); logLevel < level.Defaults || p == nil || p.Date() == "" {
+		return newest
+	}
+	for row := earlier.Next(); row != nil; row = earlier.Next() {
+		if r := row.(*Run); r.CompleteAt(logLevel) && r.submission().HasLaterDate(newest.submission()) {
+			newest = r
+		}
+	}
+	return newest
+}
+
+func (r *Run) submission() sheaf.Submission {
+	return sheaf.Submission{Params: r.Job.Params(), Time: time.UnixMilli(r.SubmittedMs)}
+}
+
+// IsNewestResult reports whether a run is the one that job://NAME reads, and has outputs that are nowhere else.
+func (s *Snapshot) IsNewestResult(r *Run) bool {
+	if len(r.Job.Results()) == 0 || r.Result.Published || !r.Complete() {
+		return false
+	}
+	newest, _ := resolveResult(s.txn(), r.Job.Namespace, r.Job.Name, nil, s.Level())
+	return newest != nil && newest.ID == r.ID
+}
+
+// CheckNewestRuns rejects a job that would read an old result, because the newest finished run of that job has failed.
+func (s *Snapshot) CheckNewestRuns(job *sheaf.Job) error {
+	for i, in := range job.Inputs {
+		name, output, ok := sheaf.CutResult(in.Source)
+		namesSlice := slices.ContainsFunc(job.Parameters, func(p sheaf.JobParameter) bool { return p.From == in.Name && p.Value != nil })
+		if !ok || name == job.Name || namesSlice || s.Run(sheaf.RunID(name)) != nil || s.comesAfter(job, name) {
+			continue
+		}
+		read, err := resolveResult(s.txn(), job.Namespace, name, nil, s.Level())
+		if err != nil {
+			continue // registering the run reports it
+		}
+		for r := range s.NewestRuns(job.Namespace, name) {
+			if r.ID == read.ID {
+				break
+			}
+			if r.Status == sheaf.RunFailed && r.Share == nil && !read.submission().HasLaterDate(r.submission()) {
+				return sheaf.Invalid.Errorf("the newest run of job %q, %s, has failed, so this job would read an older result", name, r.ID).
+					WithField(fmt.Sprintf("inputs[%d].source", i)).
+					WithHintf("repair that run, or read the older one by its ID: %s", sheaf.ResultURL(string(read.ID), output))
+			}
+		}
+	}
+	return nil
+}
+
+// comesAfter reports whether a job waits for a run of another.
+func (s *Snapshot) comesAfter(job *sheaf.Job, other string) bool {
+	return slices.ContainsFunc(job.After, func(name string) bool {
+		r := s.Run(sheaf.RunID(name))
+		return name == other || r != nil && r.Job.Name == other
+	})
 }
 
 func checkOutput(r *Run, output string) *sheaf.Error {

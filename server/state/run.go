@@ -37,6 +37,9 @@ type Run struct {
 	Image    string   `json:"image,omitempty"` // digest of the image or module, once resolved
 	Result   Result   `json:"result"`
 
+	// RegionImage is the first image that another region has resolved for its share.
+	RegionImage RegionImage `json:"regionImage,omitzero"`
+
 	// ImageWarning and ReduceImageWarning are the drivers' warnings about the images that the run is pinned to.
 	ImageWarning       string `json:"imageWarning,omitempty"`
 	ReduceImageWarning string `json:"reduceImageWarning,omitempty"`
@@ -71,9 +74,14 @@ type Run struct {
 	Standing *sheaf.StartedBy `json:"standing,omitempty"`
 	// FailedBefore is set if the generation before this one failed; only for jobs with notify.
 	FailedBefore bool `json:"failedBefore,omitempty"`
+	// WasStuck is set once its receivers were told that no node can take it.
+	WasStuck bool `json:"wasStuck,omitempty"`
 	// Nodes holds, for each partition of an ops run, the number of the only node that may run it. It is nil for other
 	// runs.
 	Nodes []uint32 `json:"nodes,omitempty"`
+
+	// HasDefaults is set for the runs from [level.Defaults] on. Earlier ones ran and merged without the checks of that level.
+	HasDefaults bool `json:"hasDefaults,omitempty"`
 
 	// Submitter names the caller who submitted the run, or its standing job. Totals changes by [RunTxn.Charge].
 	Submitter string            `json:"submitter,omitempty"`
@@ -97,6 +105,12 @@ type Run struct {
 	Prepare []PrepareMark `json:"prepare,omitempty"` // ascending by node number
 
 	digest *atomic.Uint64 // of the row and its partitions; 0 until computed
+}
+
+// RegionImage is the digest of an image or module in a region.
+type RegionImage struct {
+	Region string `json:"region"`
+	Digest string `json:"digest"`
 }
 
 // MaxLost limits Run.Lost. A node that lost its disk reports its outputs in few ranges; outputs beyond the limit are

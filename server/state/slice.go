@@ -79,6 +79,7 @@ type Slice struct {
 	HasFailed  bool   `json:"failed,omitempty"`   // it has failed or was blocked since its last success
 	Blocked    string `json:"blocked,omitempty"`  // the reason
 	Skipped    uint64 `json:"skipped,omitempty"`  // the index at which a user has given it up
+	MissedMs   int64  `json:"missed,omitempty"`   // its scheduled time, if that start was not made and it has had no run since
 	Modified   uint64 `json:"modified,omitempty"`
 	ModifiedMs int64  `json:"modifiedMs,omitempty"`
 
@@ -100,6 +101,9 @@ func (s *Slice) HasResult() bool { return s.Good.IsSet() }
 
 // IsBlocked reports whether the log has recorded that the slice cannot start. Its next run ends that.
 func (s *Slice) IsBlocked() bool { return s.Blocked != "" }
+
+// IsMissed reports whether the slice's start was due while no leader could make it. Its first run ends that.
+func (s *Slice) IsMissed() bool { return s.MissedMs != 0 }
 
 // IsSkipped reports whether a user has given up the slice. Its next run ends that.
 func (s *Slice) IsSkipped() bool { return s.Skipped > 0 }
@@ -143,7 +147,7 @@ func (s *Slice) Record(r SliceRun) {
 	}
 	r.Began = cmp.Or(above, r.Began, s.Last.Began, r.Created)
 	if r.Created >= s.Last.Created {
-		s.Last, s.Blocked, s.Skipped = r, "", 0
+		s.Last, s.Blocked, s.Skipped, s.MissedMs = r, "", 0, 0
 		s.HasFailed = r.Status == sheaf.RunFailed || s.HasFailed && r.Status != sheaf.RunSucceeded
 	}
 	if r.Run == s.Good.Run || r.Status == sheaf.RunSucceeded && r.Created >= s.Good.Created {
@@ -225,6 +229,6 @@ func (t *SliceTable) Without(isRemoved func(*Slice) bool) *SliceTable {
 // NeedsRepair reports whether a slice has failed or is blocked. t may be nil.
 func (t *SliceTable) NeedsRepair() bool {
 	return t != nil && slices.ContainsFunc(t.All, func(s *Slice) bool {
-		return s.IsBlocked() || s.HasValues() && !s.IsSkipped() && s.Last.HasEnded() && !s.Last.Succeeded()
+		return s.IsBlocked() || s.HasValues() && !s.IsSkipped() && (s.IsMissed() || s.Last.HasEnded() && !s.Last.Succeeded())
 	})
 }

@@ -27,7 +27,7 @@ func (s *Snapshot) Unchanged(r *Run) *Run {
 	}
 	var earlier []*Run
 	for x := range s.RunsOfJob(r.Job.Namespace, r.Job.Name) {
-		if x.Created < r.Created {
+		if x.Created < r.Created && (x.HasDefaults || !r.HasDefaults) {
 			earlier = append(earlier, x)
 		}
 	}

@@ -1,6 +1,7 @@
 package ignore
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -27,7 +28,10 @@ func readIgnoreFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", filepath.Base(name), errors.Unwrap(err))
 	}
-	return textfile.Decode(data), nil
+	if data = textfile.Decode(data); bytes.IndexByte(data, 0) >= 0 { // its patterns would match nothing
+		return nil, fmt.Errorf("%s has NUL bytes: save it as UTF-8", name)
+	}
+	return data, nil
 }
 
 // List has the .sheafignore files of a directory, as a value that another machine can apply to its copy. Paths are slash-separated and

@@ -47,3 +47,8 @@ func IsPrivateKey(name string, size int64) bool {
 	_, _ = data.ReadFrom(io.LimitReader(f, maxKeyBytes)) // as above
 	return privateKey.Match(data.Bytes())
 }
+
+// HasSecretBelow reports whether a relative path below dir is a secret, links to one, or is in a secret directory.
+func HasSecretBelow(dir, name string) bool {
+	return slices.ContainsFunc(strings.Split(filepath.ToSlash(name), "/"), HasSecretName) || (&Filter{dir: dir}).IsSecret(name)
+}

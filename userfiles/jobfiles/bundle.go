@@ -35,7 +35,7 @@ func (b Bundle) Attach(ctx context.Context, job *sheaf.Job, name string) error {
 	if err != nil {
 		return err
 	}
-	dir := NewDir(jobspec.Source{Name: name, Dir: root}, []*sheaf.Job{job}, filter, Options{})
+	dir := NewDir(jobspec.Source{Name: name, Dir: root}, []*sheaf.Job{job}, filter, Options{IsLasting: true})
 	for _, t := range job.Tasks() {
 		if err := b.attachNamed(t); err != nil {
 			return err

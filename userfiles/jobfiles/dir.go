@@ -25,6 +25,9 @@ type Dir struct {
 	own    []string // the jobspec, its files of variables, and -o
 	data   []string // the sources of the inputs of all jobs, and the names of their outputs
 	linked []string // the environments that exec tasks find as links
+
+	secretFiles []string
+	isLasting   bool
 }
 
 // Options describe the command that has read a jobspec.
@@ -34,11 +37,14 @@ type Options struct {
 	VarFiles  []string // never travel
 	// LinkEnvironments says that tasks will find the environments of the directory as links.
 	LinkEnvironments bool
+	SecretFiles      []string // of -secret
+	IsLasting        bool     // the cluster will store the jobs
 }
 
 // NewDir returns the directory of a jobspec with these jobs.
 func NewDir(src jobspec.Source, jobs []*sheaf.Job, filter *ignore.Filter, o Options) *Dir {
-	d := &Dir{Filter: filter, Path: src.Dir, Local: o.Local, Jobs: jobs, name: filepath.Base(src.Name)}
+	d := &Dir{Filter: filter, Path: src.Dir, Local: o.Local, Jobs: jobs, name: filepath.Base(src.Name),
+		secretFiles: o.SecretFiles, isLasting: o.IsLasting}
 	own := append([]string{filepath.Join(src.Dir, d.name), o.ResultDir}, o.VarFiles...)
 	for _, job := range jobs {
 		if o.ResultDir != "" { // it may be this directory
@@ -80,7 +86,7 @@ func (d *Dir) IsOwn(name string) bool { return Enclosing(d.own, name) != "" }
 
 // AttachFile adds a regular file to the task of a job, unless it is a secret, is hidden by a link of the task, or does not fit.
 func (d *Dir) AttachFile(job *sheaf.Job, name string) {
-	isWithheld := Enclosing(LinkNames(job, &job.Task), name) != "" || d.withholds(name, "*", false)
+	isWithheld := Enclosing(LinkNames(job, &job.Task), name) != "" || d.IsOwn(name) || d.EnclosingSecret(name) != ""
 	if !isWithheld && IsRegular(filepath.Join(d.Path, name)) && Index(job.Task.Files, name) < 0 {
 		attachGlob(&job.Task, d.Path, globEscaper.Replace(name), func(string) bool { return false })
 	}

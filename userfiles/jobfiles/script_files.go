@@ -26,6 +26,7 @@ func NamesScripts(t *sheaf.Task) bool { return t.IsShell() || t.Driver == "wasm"
 func (d *Dir) AttachScripts(ctx context.Context, j *sheaf.Job, t *sheaf.Task, env map[string]string) error {
 	s := scriptSearch{dir: d, task: t, refs: taskReferences(t, d.Path, env), tried: map[triedGlob]bool{}, journals: map[string]string{}}
 	s.skip = slices.Concat(LinkNames(j, t), []string{d.name}, d.linked) // editing one job of the file must not affect the others
+	s.code = slices.Concat(Argv(t), slices.Collect(maps.Values(t.Env)), slices.Collect(maps.Values(env)))
 	if t.Driver != "wasm" {
 		return s.run(ctx)
 	}
@@ -84,6 +85,7 @@ type scriptSearch struct {
 	task *sheaf.Task
 	refs references // that are not tried yet
 
+	code     []string // the arguments, variables and scripts of the task
 	skip     []string // paths that are not sent
 	mounts   []string // of a module; no file may be within one, or above it
 	tried    map[triedGlob]bool
@@ -98,7 +100,7 @@ type triedGlob struct {
 
 // run tries single files first. Globs and directories get the space that those leave, and guesses come last.
 func (s *scriptSearch) run(ctx context.Context) error {
-	scanned := 0
+	scanned, stated := 0, len(s.task.Files)
 	for {
 		for ; scanned < len(s.task.Files); scanned++ {
 			s.scan(s.task.Files[scanned])
@@ -115,7 +117,7 @@ func (s *scriptSearch) run(ctx context.Context) error {
 		case len(s.refs.guesses) > 0:
 			s.tryGlob(shift(&s.refs.guesses), true)
 		default:
-			return nil
+			return s.screenSecrets(stated)
 		}
 	}
 }
@@ -139,6 +141,7 @@ func (s *scriptSearch) scan(f sheaf.JobFile) {
 	switch {
 	case bytes.HasPrefix(f.Data, []byte("#!")), IsScript(s.linked.find(s.dir.Path, f.Path)):
 		text := string(f.Data)
+		s.code = append(s.code, text)
 		s.linked.add(s.dir.Path, f.Path, text)
 		s.refs.addScript(path.Dir(f.Path), text, scriptscan.IsShell(f.Path, text))
 	case mayNameFiles(f.Path, f.Data) && !s.dir.IsSecret(f.Path):
@@ -153,7 +156,7 @@ func (s *scriptSearch) tryFile(name string) error {
 		slices.ContainsFunc(s.mounts, func(dir string) bool {
 			return sheaf.PathWithin("/"+name, "/"+dir) || sheaf.PathWithin("/"+dir, "/"+name)
 		})
-	if isSkipped || !filepath.IsLocal(name) || s.hidesFromModule(name) || Index(s.task.Files, name) >= 0 {
+	if isSkipped || !filepath.IsLocal(name) || Index(s.task.Files, name) >= 0 {
 		return nil
 	}
 	hostPath := cmp.Or(s.journals[name], s.linked.find(s.dir.Path, name))
@@ -171,11 +174,6 @@ func (s *scriptSearch) tryFile(name string) error {
 	return nil
 }
 
-// hidesFromModule reports whether a file is a secret and the task a module. That is sandboxed, so merely naming a secret does not send it.
-func (s *scriptSearch) hidesFromModule(name string) bool {
-	return s.task.Driver == "wasm" && s.dir.withholds(name, "", false)
-}
-
 // tryGlob adds the matches of a glob. If a script names more than fits, no part of that is sent later.
 func (s *scriptSearch) tryGlob(glob string, guess bool) {
 	if s.tried[triedGlob{glob, guess}] {
@@ -183,7 +181,7 @@ func (s *scriptSearch) tryGlob(glob string, guess bool) {
 	}
 	s.tried[triedGlob{glob, guess}] = true
 	skipped := func(name string) bool {
-		return Enclosing(s.skip, name) != "" || s.refs.creates(name, guess) || s.dir.withholds(name, glob, guess) || s.hidesFromModule(name)
+		return Enclosing(s.skip, name) != "" || s.refs.creates(name, guess) || s.dir.withholds(name, glob, guess)
 	}
 	if !filepath.IsLocal(glob) || glob == "." || skipped(glob) {
 		return

@@ -3,11 +3,13 @@ package userfile
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/sheaf-run/agent/data/output/result"
@@ -17,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/schemes"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // This file checks the directory of -o, so that a result neither replaces the user's files nor becomes its own job's input.
@@ -37,7 +40,7 @@ func CheckResultDir(dir string, layout result.Layout) error {
 
 // CheckJobResult checks dir before a run starts, so that its result is not lost at the end. A local run also writes the outputs of failed
 // attempts there.
-func CheckJobResult(job *sheaf.Job, dir string, flat, local bool, warn func(...string)) error {
+func CheckJobResult(job *sheaf.Job, dir string, flat, local, isLeftOut bool) error {
 	if err := CheckResultDir(dir, ResultLayout(job, flat)); err != nil {
 		return err
 	}
@@ -49,7 +52,7 @@ func CheckJobResult(job *sheaf.Job, dir string, flat, local bool, warn func(...s
 	if err := checkInputInResult(job, dir); err != nil {
 		return err
 	}
-	return checkResultAsInput(job, dir, warn)
+	return checkResultAsInput(job, dir, isLeftOut)
 }
 
 // inputRule returns the rule that selects a job's input files, or nil if every task sees all of them.
@@ -102,8 +105,9 @@ func checkInputInResult(job *sheaf.Job, dir string) error {
 	return nil
 }
 
-// checkResultAsInput rejects a job whose split would read the earlier result in dir as data. It warns if tasks can see that result.
-func checkResultAsInput(job *sheaf.Job, dir string, warn func(...string)) error {
+// checkResultAsInput rejects a job that would read the result in dir as data. isLeftOut means that inputs on this machine leave out a
+// directory for which [HasOnlyResult] is true.
+func checkResultAsInput(job *sheaf.Job, dir string, isLeftOut bool) error {
 	abs, err := hostpath.Abs(dir)
 	if err != nil {
 		return err
@@ -111,18 +115,18 @@ func checkResultAsInput(job *sheaf.Job, dir string, warn func(...string)) error 
 	rule := inputRule(job)
 	for _, in := range job.Inputs {
 		treePath, ok := source.TreePath(in, abs)
-		if !ok {
+		if !ok || (isLeftOut || in.Upload) && treePath != in.Mount && HasOnlyResult(dir) {
 			continue
 		}
-		whole := rule == nil || in.Broadcast
-		file, err := findResultFile(dir, func(name string) bool { return whole || rule.Reads(path.Join(treePath, name)) })
+		if rule == nil || in.Broadcast || rule.Encloses(treePath) {
+			return sheaf.Invalid.Errorf("the job would read its own result: %q is within input %q\n"+
+				"name a folder outside of the input with -o", dir, in.Name)
+		}
+		file, err := findResultFile(dir, func(name string) bool { return rule.Reads(path.Join(treePath, name)) })
 		switch {
 		case err != nil:
 			return err
 		case file == "":
-		case whole:
-			warn(fmt.Sprintf("%q is within input %q: tasks see the earlier result there; name a folder outside of the input with -o",
-				dir, in.Name))
 		default:
 			return sheaf.Invalid.Errorf("the job would read its earlier result as input: %q is within input %q, and the glob matches it\n"+
 				"name a folder outside of the input with -o and remove the earlier result, or narrow the glob", file, in.Name)
@@ -163,22 +167,37 @@ func FilesUnder(root, dir string) (files []string) {
 	return files
 }
 
-// WarnPublishedInput warns if tasks see what their job has published. A split skips it, except within a matched directory.
-func WarnPublishedInput(job *sheaf.Job, warn func(...string)) {
+// CheckPublishedInput rejects a job whose tasks would see what it has published. A split skips that, except within a matched directory.
+func CheckPublishedInput(job *sheaf.Job) error {
 	if job.Publish == nil {
-		return
+		return nil
 	}
 	rule := inputRule(job)
 	for _, in := range job.Inputs {
 		treePath, ok := source.TreePath(in, job.Publish.To)
-		if !ok {
-			continue
-		}
-		if rule == nil || in.Broadcast || rule.Encloses(treePath) {
-			warn(fmt.Sprintf("publish.to is within input %q: tasks see the results of earlier runs in %s; publish outside of the input",
-				in.Name, treePath))
+		if ok && !in.Latest && (rule == nil || in.Broadcast || rule.Encloses(treePath)) {
+			return sheaf.Invalid.Errorf("publish.to is within input %q, so tasks would read the results of earlier runs in %s",
+				in.Name, treePath).
+				WithField("publish.to").WithHint("publish outside of the input")
 		}
 	}
+	return nil
+}
+
+// HasOnlyResult reports whether a directory has no other files than those of a result. It need not exist.
+func HasOnlyResult(dir string) bool {
+	files := FilesUnder(dir, dir)
+	return filepath.WalkDir(dir, func(name string, e fs.DirEntry, err error) error {
+		switch _, isListed := slices.BinarySearch(files, name); {
+		case err != nil || name == dir:
+			return nil //nolint:nilerr // writing the result reports it
+		case strings.HasPrefix(e.Name(), workdir.ReservedPrefix) && e.IsDir():
+			return fs.SkipDir
+		case !isListed && !e.IsDir() && !strings.HasPrefix(e.Name(), workdir.ReservedPrefix):
+			return errFound
+		}
+		return nil
+	}) == nil
 }
 
 // urlPrefix matches the beginning of a URL. A single letter is a drive of Windows.

@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -46,7 +47,10 @@ func readTokenFile() (string, error) {
 	if mode := info.Mode().Perm(); !userfile.IsPrivate(uint32(mode)) {
 		return "", exit.Usagef("others can read %s (mode %o): create another token, and run `chmod 600` on the file", path, mode)
 	}
-	return strings.TrimSpace(string(textfile.Decode(token))), nil
+	if token = textfile.Decode(token); bytes.IndexByte(token, 0) >= 0 {
+		return "", errors.New("the saved token has NUL bytes: save its file as UTF-8")
+	}
+	return strings.TrimSpace(string(token)), nil
 }
 
 // loginDigests returns the path of the file with the digests of the last two tokens that SaveLogin has saved.

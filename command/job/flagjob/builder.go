@@ -3,6 +3,7 @@
 package flagjob
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path"
@@ -31,6 +32,10 @@ type Builder struct {
 	LinkEnvironments bool
 	// Env has the variables that the caller will add to the tasks of a jobspec. The files that they name are sent.
 	Env map[string]string
+	// SecretFiles are those of -secret. They never travel.
+	SecretFiles []string
+	// IsLasting means that a standing cluster will store the job, so that it must contain no secrets.
+	IsLasting bool
 	// Local means that the job runs on this machine, so a missing program is an error.
 	Local bool
 	// Upload means that the inputs, modules and image archives that are paths are on this machine, and travel with the job.
@@ -113,6 +118,11 @@ func (b *Builder) Build(c *cobra.Command, args []string) ([]*sheaf.Job, error) {
 	}
 	if err := b.rows.apply(job); err != nil {
 		return nil, err
+	}
+	if b.FromFlags() {
+		if err := cmp.Or(passPlaceholders(job), checkPublish(job)); err != nil {
+			return nil, err
+		}
 	}
 	if err := b.ApplyUpload(job); err != nil {
 		return nil, err

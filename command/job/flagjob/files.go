@@ -3,6 +3,7 @@ package flagjob
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -18,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 	"github.com/sheaf-run/agent/userfiles/jobfiles"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
@@ -50,7 +52,7 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 		if p == "" {
 			return exit.Usagef("-file is empty: name a file or folder, or . for this one")
 		}
-		if err := attachPath(&attached, dir, userfile.ExpandHome(p), b.ResultDir); err != nil {
+		if err := b.attachPath(&attached, dir, userfile.ExpandHome(p)); err != nil {
 			return exit.Usagef("-file %s: %s", p, phrase.WithHint(err))
 		}
 	}
@@ -107,9 +109,11 @@ func (b *Builder) dated(t *sheaf.Task, f sheaf.JobFile) sheaf.JobFile {
 	return f
 }
 
+var errSecretFile = errors.New("it is the file of -secret, which never travels\ngive the task a secret block with a file instead")
+
 // attachPath adds a file, or all files of a directory. A path under dir stays relative to it; of others the task sees only the last
-// element. An earlier result in resultDir is skipped.
-func attachPath(t *sheaf.Task, dir, p, resultDir string) error {
+// element. It skips an earlier result, and the secrets in a directory.
+func (b *Builder) attachPath(t *sheaf.Task, dir, p string) error {
 	p = hostpath.Resolve(p)
 	if !filepath.IsAbs(p) {
 		p = hostpath.Join(dir, p)
@@ -118,11 +122,19 @@ func attachPath(t *sheaf.Task, dir, p, resultDir string) error {
 	if err != nil || !filepath.IsLocal(taskPath) {
 		taskPath = filepath.Base(p)
 	}
-	files, err := jobfiles.Read(p, filepath.ToSlash(taskPath), userfile.FilesUnder(p, resultDir)...)
+	files, err := jobfiles.Read(p, filepath.ToSlash(taskPath), userfile.FilesUnder(p, b.ResultDir)...)
 	if err != nil {
 		return err
 	}
 	for _, f := range files {
+		below, _ := filepath.Rel(taskPath, filepath.FromSlash(f.Path)) // both are relative
+		switch isStored := jobfiles.IsAnyOf(filepath.Join(p, below), b.SecretFiles); {
+		case isStored && below == ".":
+			return errSecretFile
+		case isStored || below != "." && ignore.HasSecretBelow(p, below):
+			b.fileHints = append(b.fileHints, fmt.Sprintf("the secret file %q was not sent; a task gets secrets by a secret block", f.Path))
+			continue
+		}
 		if err := addTaskFile(t, f); err != nil {
 			return err
 		}
@@ -148,6 +160,9 @@ func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
 		for i, f := range t.Files {
 			if f.Data != nil || f.Source != "" {
 				continue
+			}
+			if jobfiles.IsAnyOf(filepath.Join(dir, f.Path), b.SecretFiles) {
+				return exit.Usagef("file %q: %v", f.Path, errSecretFile)
 			}
 			read, err := jobfiles.ReadBlock(dir, f)
 			if err != nil {
@@ -183,7 +198,7 @@ func findUnsentFiles(j *sheaf.Job, t *sheaf.Task, dir string) (found []string) {
 				continue
 			}
 			isKnown := slices.Contains(found, name) || jobfiles.Index(t.Files, name) >= 0 || jobfiles.Enclosing(links, name) != ""
-			if !isKnown && jobfiles.IsRegular(filepath.Join(dir, name)) {
+			if !isKnown && !ignore.HasSecretBelow(dir, name) && jobfiles.IsRegular(filepath.Join(dir, name)) {
 				found = append(found, name)
 			}
 		}

@@ -48,7 +48,7 @@ func TestAttachPath(t *testing.T) {
 		{"/dev/null", "", "neither a file nor a folder"},
 	} {
 		var task sheaf.Task
-		err := attachPath(&task, dir, tt.path, "")
+		err := new(Builder).attachPath(&task, dir, tt.path)
 		if tt.wantErr != "" {
 			if err == nil || !strings.Contains(err.Error(), tt.wantErr) {
 				t.Errorf("%s: got %v, want %q", tt.path, err, tt.wantErr)

@@ -1,12 +1,14 @@
 package flagjob
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -27,6 +29,11 @@ func TestRecordFlags(t *testing.T) {
 	job.Task.Config["args"] = []any{}
 	if err := (&jobFlags{records: f.records}).override(job, &pflag.FlagSet{}); err != nil || !reflect.DeepEqual(*job.Split, want) {
 		t.Errorf("overridden jobspec: got %+v, %v, want %+v", job.Split, err, want)
+	}
+	c, zero := new(cobra.Command), new(jobFlags)
+	zero.records.bind(c)
+	if err := cmp.Or(c.Flags().Set("header", "0"), zero.override(job, &pflag.FlagSet{})); err != nil || !job.Split.NoHeader {
+		t.Errorf("only -header 0: got %+v, %v, want it stated", job.Split, err)
 	}
 	f.records.maxBytes = "5q"
 	if _, err := f.newJob([]string{"wc"}, &pflag.FlagSet{}); err == nil {

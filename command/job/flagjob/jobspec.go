@@ -1,6 +1,7 @@
 package flagjob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -63,7 +64,7 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 		src = *b.flags.jobspec
 	}
 	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ(), Local: local,
-		ForImage: b.Image != "" && !local}
+		ForImage: b.Image != "" && !local, IsStored: b.IsLasting}
 	for _, assignment := range v.vars {
 		name, value, ok := strings.Cut(assignment, "=")
 		if !ok {
@@ -118,7 +119,8 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 
 func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) (*jobfiles.Dir, error) {
 	filter, err := ignore.NewFilter(src.Dir)
-	options := jobfiles.Options{Local: local, ResultDir: b.ResultDir, VarFiles: b.vars.files, LinkEnvironments: b.LinkEnvironments}
+	options := jobfiles.Options{Local: local, ResultDir: b.ResultDir, VarFiles: b.vars.files, LinkEnvironments: b.LinkEnvironments,
+		SecretFiles: b.SecretFiles, IsLasting: b.IsLasting}
 	return jobfiles.NewDir(src, jobs, filter, options), err
 }
 
@@ -131,11 +133,13 @@ func sendsScripts(job *sheaf.Job) bool {
 
 // readJobFiles adds the files next to a jobspec that its job refers to.
 func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, opts jobspec.Options) error {
-	err := b.attachNamedFiles(job, src.Dir)
+	err := cmp.Or(checkPublish(job), b.attachNamedFiles(job, src.Dir))
 	for _, t := range job.Tasks() {
 		namesFiles := jobfiles.NamesScripts(t) || (opts.Local && t.Driver == "exec")
 		if err == nil && namesFiles {
-			err = b.dir.AttachScripts(ctx, job, t, b.Env)
+			if err = b.dir.AttachScripts(ctx, job, t, b.Env); sheaf.ClassOf(err) == sheaf.Invalid {
+				return exit.Usagef("%s", phrase.WithHint(err))
+			}
 		}
 	}
 	if err == nil {
@@ -191,4 +195,11 @@ func (b *Builder) Dir() string {
 		return ""
 	}
 	return b.flags.jobspec.Dir
+}
+
+func checkPublish(job *sheaf.Job) error {
+	if err := userfile.CheckPublishedInput(job); err != nil {
+		return exit.Usagef("%s", phrase.WithHint(err))
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package flagjob
 
 import (
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -11,9 +12,11 @@ type recordFlags struct {
 	kind     string
 	maxBytes string
 	header   int
+	flags    *pflag.FlagSet
 }
 
 func (f *recordFlags) bind(c *cobra.Command) {
+	f.flags = c.Flags()
 	c.Flags().StringVar(&f.kind, "records", "",
 		"cut large files between records of this `KIND`: csv, lines, jsonl, fasta, fastq or parquet")
 	c.Flags().StringVar(&f.maxBytes, "max-bytes", "",
@@ -22,7 +25,12 @@ func (f *recordFlags) bind(c *cobra.Command) {
 }
 
 // isSet reports whether a flag is set.
-func (f *recordFlags) isSet() bool { return f.kind != "" || f.maxBytes != "" || f.header != 0 }
+func (f *recordFlags) isSet() bool { return f.kind != "" || f.maxBytes != "" || f.hasHeader() }
+
+// hasHeader reports whether -header is stated. It may be 0.
+func (f *recordFlags) hasHeader() bool {
+	return f.header != 0 || f.flags != nil && f.flags.Changed("header")
+}
 
 // apply changes the split by the flags that are set. The caller checks the job.
 func (f *recordFlags) apply(s *sheaf.Split) error {
@@ -36,8 +44,8 @@ func (f *recordFlags) apply(s *sheaf.Split) error {
 		}
 		s.MaxBytes = size
 	}
-	if f.header != 0 {
-		s.Header = f.header
+	if f.hasHeader() {
+		s.Header, s.NoHeader = f.header, f.header == 0
 	}
 	return nil
 }

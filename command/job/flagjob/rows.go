@@ -141,7 +141,7 @@ func (b *Builder) loadTable(ctx context.Context, job *sheaf.Job, dir string, dri
 	}
 	settings := dialect.Settings{Separator: cmp.Or(b.rows.dialect.Separator, job.Split.Separator),
 		Quotes: cmp.Or(b.rows.dialect.Quotes, job.Split.Quotes)}
-	t, err := b.readTable(ctx, name, path, rows.Options{Settings: settings, KeepBlank: true})
+	t, err := b.readTable(ctx, name, path, rows.Options{Settings: settings})
 	if err != nil {
 		return err
 	}

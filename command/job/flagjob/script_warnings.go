@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/jobfiles"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
-	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // plainWord matches values that no shell splits, expands or runs.
@@ -78,6 +81,30 @@ func knownValues(job *sheaf.Job, ref string, params map[string]string) iter.Seq[
 	}
 }
 
+// passPlaceholders keeps the values of placeholders in the script of `sh -c` from becoming code. A script that is only a placeholder is
+// meant to be code.
+func passPlaceholders(job *sheaf.Job) error {
+	argv := jobfiles.Argv(&job.Task)
+	call, hasScript := shellscript.FindShell(argv)
+	args, _ := job.Task.Config["args"].([]any)
+	index := call.Script - (len(argv) - len(args))
+	if !hasScript || index < 0 {
+		return nil
+	}
+	template := fmt.Sprint(args[index])
+	refs, _ := sheaf.TemplateReferences(template) // the check of the job reports errors
+	if len(refs) == 1 && template == "${"+refs[0]+"}" || slices.ContainsFunc(refs, job.Split.Repeats) ||
+		!slices.ContainsFunc(refs, func(ref string) bool { return mayBeCode(job, ref, nil) }) {
+		return nil
+	}
+	script, err := jobspec.PassReferences(&job.Task, template, call.Name == "bash")
+	if err != nil {
+		return exit.Usagef("%s", phrase.WithHint(err))
+	}
+	args[index] = script
+	return nil
+}
+
 // scriptWarnings warns about values that become code. displayName returns a reference as the user wrote it.
 func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, displayName func(ref string) string) (warnings []string) {
 	argv := jobfiles.Argv(t)
@@ -104,7 +131,6 @@ func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, dis
 
 // WarnJob warns about parts of a complete job that are probably unintended.
 func (b *Builder) WarnJob(job *sheaf.Job) {
-	userfile.WarnPublishedInput(job, b.UI.Warn)
 	warnings := sweepWarnings(job.Split)
 	values, _ := b.Params.Values() // errors are reported when the values are set
 	displayName := func(ref string) string { return "${" + ref + "}" }
@@ -118,10 +144,6 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 		case s.Combine != nil && !shard.HasKey(s.Combine):
 			warnings = append(warnings, "${item.key} is empty: the split has no join or group")
 		}
-	}
-	if s := job.Split; s != nil && s.Records != "" && s.GroupBy != "" {
-		warnings = append(warnings, "records does not keep the groups of group_by together: each file is cut by itself, "+
-			"so a task does not get matching pieces\nfor files that belong together, such as paired reads, leave records out")
 	}
 	for _, t := range job.Tasks() {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)

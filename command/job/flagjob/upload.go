@@ -16,6 +16,11 @@ func (b *Builder) ApplyUpload(job *sheaf.Job) error {
 	for i := range job.Inputs {
 		if in := &job.Inputs[i]; strings.HasPrefix(in.Source, "file://") && !in.Upload {
 			in.Upload = b.Upload && in.Region == "" // the files of a region stay there
+			if in.Upload && b.IsLasting && (job.Periodic != nil || job.Trigger != nil) {
+				return exit.Usagef("job %q would read the same upload of input %q in every run, and never a newer file\n"+
+					"let the nodes read the directory, without -upload and -on; "+
+					"or write upload = true in the input, if it should stay as it is", job.Name, in.Name)
+			}
 			paths = append(paths, in.Source)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/resume/statedir"
@@ -80,6 +81,9 @@ func (p *Pipeline) AttachMissed(ctx context.Context, runs []sheaf.RunSummary) (n
 				return false, err
 			}
 		}
+		if err := m.traces[s.ID].missed.Err(); err != nil {
+			return false, err
+		}
 		var added []string
 		if !m.completed[job.Name] {
 			added = m.builder.AttachMissed(job, m.traces[s.ID].missed.Paths())
@@ -104,3 +108,23 @@ func (p *Pipeline) awaitsRerun(job *sheaf.Job, kept map[string]sheaf.RunStub) bo
 	hasFailed := func(name string) bool { return !runsAgain(name) && kept[name].Status != sheaf.RunSucceeded }
 	return slices.ContainsFunc(needs, runsAgain) && !slices.ContainsFunc(needs, hasFailed)
 }
+
+// MissesFiles returns a function that reports whether a partition of a job is the first to miss a file, so that the job will run again.
+func (p *Pipeline) MissesFiles(job *sheaf.Job) func(api.Ended) bool {
+	if p.Missed == nil || p.Missed.completed[job.Name] {
+		return func(api.Ended) bool { return false }
+	}
+	r, checked := &traceReport{job: job, missed: p.Missed.builder.NewMissed(job)}, 0
+	return func(e api.Ended) bool {
+		_ = r.add(e) // it returns no error
+		paths := r.missed.Paths()
+		isNew := len(paths) > checked
+		checked = len(paths)
+		trial := *job
+		trial.Task.Files = slices.Clone(job.Task.Files)
+		return isNew && len(p.Missed.builder.AttachMissed(&trial, paths)) > 0
+	}
+}
+
+// PrintMissed prints the warnings that follow from the traces of a run.
+func (p *Pipeline) PrintMissed(id sheaf.RunID) { p.Missed.report(id).print(p.UI) }

@@ -58,7 +58,7 @@ func findWriters(ui *output.UI, jobs []*sheaf.Job) ([]*sheaf.Job, error) {
 }
 
 // CheckDir checks before anything runs that the outputs of the jobs can be written to dir, and that no job reads them from there.
-func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
+func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string, isLeftOut bool) error {
 	if dir == "" {
 		return nil
 	}
@@ -71,7 +71,7 @@ func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
 	}
 	for _, writer := range writers {
 		for _, reader := range jobs {
-			if err := userfile.CheckJobResult(reader, filepath.Join(dir, writer.Name), false, false, ui.Warn); err != nil {
+			if err := userfile.CheckJobResult(reader, filepath.Join(dir, writer.Name), false, false, isLeftOut); err != nil {
 				return err
 			}
 		}
@@ -91,10 +91,9 @@ func outputNames(job *sheaf.Job) (names []string) {
 	return names
 }
 
-// Finish writes the outputs of the successful runs to dir, if that is set, and prints how each run ended. It returns the error of the
-// first run that did not succeed.
-func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) error {
-	err := p.WriteOutputs(ctx, conn, runs, dir)
+// Finish prints how each run ended, after [Pipeline.WriteOutputs] has returned err for dir. It adds the error of the first run that did
+// not succeed.
+func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string, err error) error {
 	printsLogs := p.IsOwned && !p.UI.JSON && p.UI.Template == ""
 	var outcome error
 	var ids []string // for -q, which does not replace the stdout of local tasks

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
@@ -151,14 +150,7 @@ func (p *Pipeline) checkPlacement(ctx context.Context, job sheaf.Job) error {
 
 // needsPlan reports whether the agent may have warnings about a job that following its run would not show.
 func (p *Pipeline) needsPlan(job *sheaf.Job) bool {
-	dependsOnNodes := len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0
-	return dependsOnNodes || ListsDirectory(job) || p.IsDetached && readsResults(job)
-}
-
-// ListsDirectory reports whether a split or trigger of a job may list a directory of the nodes.
-func ListsDirectory(job *sheaf.Job) bool {
-	isDirectory := func(in sheaf.Input) bool { return strings.HasPrefix(in.Source, "file://") }
-	return (job.Split != nil && job.Split.Columns() == nil || job.Trigger != nil) && slices.ContainsFunc(job.Inputs, isDirectory)
+	return len(jobspec.NodeAttributes(job)) > 0 || p.IsDetached && readsResults(job)
 }
 
 // readsResults reports whether a job reads the result of another run.

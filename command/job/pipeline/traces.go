@@ -23,7 +23,7 @@ type traceReport struct {
 func (p *Pipeline) readTraces(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) (*traceReport, error) {
 	r := &traceReport{job: job, missed: p.Missed.builder.NewMissed(job)}
 	hasEndedTasks := s.Status == sheaf.RunSucceeded || s.Partitions.Failed > 0
-	if !hasEndedTasks || job.Task.Driver != "exec" || !job.Reuse {
+	if !hasEndedTasks || !deps.FindsMisses(job) {
 		return r, nil
 	}
 	return r, p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: true}, r.add)
@@ -47,7 +47,7 @@ func (r *traceReport) print(ui *output.UI) {
 	if warning := r.missed.Warning(); warning != "" {
 		ui.Warn(warning)
 	}
-	if r.gap != "" {
+	if r.gap != "" && r.job.Reuse {
 		ui.Warnf("tasks of job %q ran without a trace: %s\nmake the files that they read inputs, and set trace = false in the task",
 			r.job.Name, phrase.Escape(r.gap))
 	}

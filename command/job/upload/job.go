@@ -20,13 +20,14 @@ type jobSender struct {
 	client   *api.Client
 	progress func(label string) func(Progress) // may be nil
 	upload   func(context.Context, *api.Client, Tree, func(Progress)) (Result, error)
+	readers  map[string][]reader // by source
 }
 
 func newJobSender(client *api.Client, job *sheaf.Job, progress func(string) func(Progress)) jobSender {
 	if job.Namespace != sheaf.DefaultNamespace && job.Namespace != "" {
 		client = client.InNamespace(job.Namespace)
 	}
-	return jobSender{client, progress, Send}
+	return jobSender{client, progress, Send, findReaders([]*sheaf.Job{job})}
 }
 
 func (s jobSender) send(ctx context.Context, label string, tree Tree) (string, error) {
@@ -59,7 +60,7 @@ func (s jobSender) resolve(ctx context.Context, job *sheaf.Job) error {
 			return sheaf.Invalid.Errorf("cannot upload input %q: an upload never changes, so it would trigger no run", in.Name).
 				WithField("upload").WithHint("leave it out of on_change, or let the clients read it")
 		}
-		source, err := s.send(ctx, "input "+in.Name, Tree{Root: LocalPath(in.Source)})
+		source, err := s.send(ctx, "input "+in.Name, Tree{Root: LocalPath(in.Source), readers: s.readers[in.Source]})
 		if err != nil {
 			return err
 		}

@@ -29,7 +29,8 @@ const (
 
 // Keeper sends uploads, and sends their packs again when the nodes that store them are lost. Its methods may be called concurrently.
 type Keeper struct {
-	ProjectDir string // as in Tree; set it before the first upload
+	screen  Screen
+	readers map[string][]reader // by source
 
 	client *api.Client
 	ui     *output.UI
@@ -63,6 +64,11 @@ func NewKeeper(ctx context.Context, ui *output.UI, client *api.Client) *Keeper {
 	return k
 }
 
+// Expect names all jobs that will be resolved, before the first upload. Those that read one directory then share one upload of it.
+func (k *Keeper) Expect(jobs []*sheaf.Job, screen Screen) {
+	k.screen, k.readers = screen, findReaders(jobs)
+}
+
 // Send is [Send] for an upload that is kept.
 func (k *Keeper) Send(ctx context.Context, tree Tree, onProgress func(Progress)) (Result, error) {
 	return k.send(ctx, k.client, tree, onProgress)
@@ -71,7 +77,7 @@ func (k *Keeper) Send(ctx context.Context, tree Tree, onProgress func(Progress))
 // Resolve is [Resolve] for uploads that are kept.
 func (k *Keeper) Resolve(ctx context.Context, job *sheaf.Job, progress func(label string) func(Progress)) error {
 	s := newJobSender(k.client, job, progress)
-	s.upload = k.send
+	s.upload, s.readers = k.send, k.readers
 	return s.resolve(ctx, job)
 }
 
@@ -84,7 +90,7 @@ func (k *Keeper) ResolvePrograms(ctx context.Context, job *sheaf.Job, progress f
 }
 
 func (k *Keeper) send(ctx context.Context, client *api.Client, tree Tree, onProgress func(Progress)) (Result, error) {
-	tree.ProjectDir = k.ProjectDir
+	tree.Screen = k.screen
 	s := newSender(client, tree, onProgress)
 	result, err := s.send(ctx, tree)
 	if err != nil {
@@ -92,6 +98,10 @@ func (k *Keeper) send(ctx context.Context, client *api.Client, tree Tree, onProg
 		return result, err
 	}
 	result.NoteLinks(k.ui, tree.Root)
+	if i := slices.IndexFunc(s.origins, func(o *origin) bool { return o.selection != nil }); i >= 0 && s.origins[i].selection.hasHidden {
+		k.ui.Warnf("hidden names in %s were skipped, as in a shell: %s\nwrite skip_hidden = false to take them, or true to confirm",
+			phrase.Escape(tree.Root), s.origins[i].selection.hidden)
+	}
 	u := &keptUpload{sender: s}
 	u.req, u.sources = listPacks(s.groups)
 	u.gone = make([]bool, len(u.sources))

@@ -20,6 +20,7 @@ import (
 	"github.com/sheaf-run/agent/data/pack"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 const (
@@ -99,7 +100,7 @@ func (s *sender) scan(ctx context.Context) ([]*group, error) {
 			sc.problems = append(sc.problems, fmt.Sprintf("and %d more", more))
 		}
 		err = sheaf.Invalid.New("cannot upload:\n  " + strings.Join(sc.problems, "\n  ")).WithField("upload").
-			WithHint("move them out of the directory, or replace links by their targets")
+			WithHint("move them out of the directory, replace links by their targets, or write a glob that does not match them")
 	}
 	return groups, err
 }
@@ -107,7 +108,7 @@ func (s *sender) scan(ctx context.Context) ([]*group, error) {
 // scanGroup finds the index of a group in the stat cache, or builds it.
 func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) error {
 	key := sha256.New()
-	b := fmt.Appendf(nil, "%t", sc.noTimes)
+	b := fmt.Appendf(nil, "%t %t", sc.noTimes, len(members) > 0 && members[0].origin.selection != nil) // those were searched for keys
 	cacheable, now := true, time.Now()
 	var bytes int64
 	for i := range members {
@@ -121,6 +122,8 @@ func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) er
 			return readError(local, err)
 		case problem != "":
 			sc.reject(fmt.Sprintf("%q %s", local, problem))
+		case m.origin.selection != nil && !strings.HasSuffix(m.Path, "/") && m.origin.selection.isSecret(m.Path, local):
+			sc.reject(fmt.Sprintf("%q %s", local, secretProblem))
 		}
 		cacheable = cacheable && m.origin.Open == nil && m.stat.settled(now)
 		bytes += m.stat.size
@@ -145,6 +148,16 @@ func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) er
 			p.Files += len(members)
 			p.Bytes += bytes
 		})
+		return nil
+	}
+	for i := range members {
+		m := &members[i]
+		if local := m.origin.localPath(m.Path); m.origin.selection != nil && m.stat.size > 0 && ignore.IsPrivateKey(local, m.stat.size) {
+			sc.reject(fmt.Sprintf("%q %s", local, secretProblem))
+			rejected = true
+		}
+	}
+	if rejected {
 		return nil
 	}
 	index, err := sc.buildIndex(ctx, members)

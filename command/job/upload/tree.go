@@ -12,11 +12,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/schemes"
 	"github.com/sheaf-run/agent/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/jobfiles"
 )
 
 // Tree describes what to upload.
@@ -24,9 +26,9 @@ type Tree struct {
 	Root    string // a directory, or one file
 	Files   []File // in any order; nil means all of Root
 	NoTimes bool   // leave out modification times, so that the URL depends only on names and contents
-	// ProjectDir is that of the jobspec, or "" for the working directory. Without Files, a link to a file outside of Root is sent as that
-	// file, unless [ignore.CheckLink] objects.
-	ProjectDir string
+	Screen         // applies without Files
+
+	readers []reader
 }
 
 // File is a file, link or directory to upload. A link whose target is a file outside the list is sent as that file.
@@ -52,7 +54,8 @@ type origin struct {
 	// Links below it must stay within base, a local directory without links, whose path in the upload is baseName.
 	base, baseName string
 	// follow, if set, gets the file of each link that leaves base, and returns why it must not be sent.
-	follow func(target string) (problem string)
+	follow    func(target string) (problem string)
+	selection *selection // nil unless it is the whole root
 }
 
 // key returns the path by which the origin is sorted.
@@ -113,7 +116,12 @@ func (t Tree) origins(noteTarget func(string)) (origins, error) {
 				noteTarget(target)
 				return ignore.CheckLink(root, target, t.ProjectDir)
 			}
-			return origins{{local: root, dir: true, base: root, follow: follow}}, nil
+			return origins{{local: root, dir: true, base: root, follow: follow,
+				selection: &selection{Screen: t.Screen, root: root, readers: t.readers}}}, nil
+		}
+		if jobfiles.IsAnyOf(root, t.SecretFiles) {
+			return nil, sheaf.Invalid.Errorf("cannot upload %q: it is the file of -secret", t.Root).WithField("upload").
+				WithHint("give the task a secret block with a file instead")
 		}
 		files = []File{{Path: filepath.Base(t.Root), From: root}}
 	}
@@ -214,13 +222,20 @@ func (o *origin) walk(name, skip string, visit func(*origin, string) error) erro
 	if local == skip {
 		return nil
 	}
-	names, err := readNames(local)
+	names, err := readNames(local, func(e fs.DirEntry) string {
+		if o.selection != nil {
+			return o.selection.choose(name, e)
+		} else if e.IsDir() {
+			return e.Name() + "/"
+		}
+		return e.Name()
+	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return &changedError{local}
 	case err != nil:
 		return readError(local, err)
-	case len(names) == 0 && name != "":
+	case len(names) == 0 && name != "" && (o.selection == nil || o.selection.any(strings.TrimSuffix(name, "/"), (*shard.Rule).Encloses)):
 		return visit(o, name)
 	}
 	for _, child := range names {
@@ -231,8 +246,8 @@ func (o *origin) walk(name, skip string, visit func(*origin, string) error) erro
 	return nil
 }
 
-// readNames returns the sorted names in a directory. Those of directories end with a slash.
-func readNames(dir string) (names []string, err error) {
+// readNames returns the sorted names that choose gives the entries of a directory, except "".
+func readNames(dir string, choose func(fs.DirEntry) string) (names []string, err error) {
 	f, err := os.Open(dir)
 	if err != nil {
 		return nil, err
@@ -241,9 +256,8 @@ func readNames(dir string) (names []string, err error) {
 	for {
 		entries, err := f.ReadDir(source.BatchEntries)
 		for _, e := range entries {
-			names = append(names, e.Name())
-			if e.IsDir() {
-				names[len(names)-1] += "/"
+			if name := choose(e); name != "" {
+				names = append(names, name)
 			}
 		}
 		if errors.Is(err, io.EOF) {
@@ -283,12 +297,16 @@ func (list origins) linkTarget(o *origin, name string) (target, problem string, 
 	}
 	to := path.Join(o.baseName, filepath.ToSlash(rel))
 	info, err := os.Stat(local)
-	if err == nil && info.Mode().IsRegular() && list.find(to) == nil {
+	if err == nil && info.Mode().IsRegular() && (list.find(to) == nil || o.selection != nil && !o.selection.hasFile(to)) {
+		if o.selection != nil && (o.selection.isSecret(to, resolved) || ignore.IsSecret(resolved, info)) {
+			return "", secretProblem, nil
+		}
 		return "", "", nil
 	}
 	next := path.Join(path.Dir(name), filepath.ToSlash(target))
 	// The link keeps its spelling only if that also resolves in the upload.
-	resolvesInUpload := filepath.IsLocal(next) && (next == to || list.find(next) != nil)
+	resolvesInUpload := filepath.IsLocal(next) &&
+		(next == to || list.find(next) != nil && (o.selection == nil || o.selection.hasFile(next)))
 	if filepath.IsAbs(target) || !resolvesInUpload {
 		target, err = filepath.Rel(filepath.FromSlash(path.Dir(name)), filepath.FromSlash(to))
 		return filepath.ToSlash(target), "", err

@@ -6,10 +6,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/execution"
-	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deps"
@@ -52,7 +50,7 @@ func (c *caveats) add(e api.Ended, trace *deps.Trace, continued, hasBegunStdout 
 func (c *caveats) warn(ui *output.UI, in execution.Inputs, ofRun []string) {
 	w := in.Work
 	for _, warning := range ofRun {
-		if !c.isRedundant(w.Request, warning) {
+		if !c.isRedundant(warning) {
 			ui.WarnEscaped(warning)
 		}
 	}
@@ -68,11 +66,8 @@ func (c *caveats) warn(ui *output.UI, in execution.Inputs, ofRun []string) {
 	}
 }
 
-// isRedundant reports whether a flag silences a warning of the agent, or whether warnContinued gives it with the name of an item.
-func (c *caveats) isRedundant(req *request.Request, warning string) bool {
-	if strings.HasPrefix(warning, records.UnsetHeaderWarning) {
-		return req.Pieces.Header != nil
-	}
+// isRedundant reports whether warnContinued gives a warning of the agent with the name of an item.
+func (c *caveats) isRedundant(warning string) bool {
 	return c.continued.count > 0 && strings.Contains(warning, "$"+sheaf.CheckpointVariable)
 }
 

@@ -87,7 +87,7 @@ func (r *boardRow) update(s sheaf.RunSummary) {
 }
 
 func isActive(s sheaf.RunSummary) bool {
-	return s.Partitions.Running > 0 || !s.Status.Terminal() && len(s.Waiting) == 0
+	return s.Partitions.Running > 0 && !awaitsBackground(s) || !s.Status.Terminal() && len(s.Waiting) == 0
 }
 
 func (r *boardRow) close() {}

@@ -63,6 +63,8 @@ func (e stdoutError) Unwrap() error { return e.error }
 type OutputOptions struct {
 	Unordered     bool   // print partitions as they end, not by index
 	BeforeLongLog func() // if set, it is called before each long log is copied
+	// Hides, if set, is called for each partition as it ends, and decides whether its output is left out.
+	Hides func(api.Ended) bool
 }
 
 // WatchOutput is like [Watch], and also prints the output of each partition when it has ended. If a write to stdout fails, it
@@ -77,6 +79,21 @@ func WatchOutput(parent context.Context, ui *output.UI, c *api.Client, run strin
 	p := &outputPrinter{taskStream{out: ui.Stdout, display: terminal}, taskStream{out: ui.Stderr, display: terminal}}
 	f := p.follower(c, run)
 	f.Unordered, f.BeforeLongLog = opts.Unordered, opts.BeforeLongLog
+	if opts.Hides != nil {
+		hidden, write := map[int]bool{}, f.Output
+		f.Ended = func(e api.Ended) error {
+			if opts.Hides(e) {
+				hidden[e.Partition] = true
+			}
+			return nil
+		}
+		f.Output = func(partition int, stderr bool, data []byte) error {
+			if hidden[partition] {
+				return nil
+			}
+			return write(partition, stderr, data)
+		}
+	}
 	var printErr error
 	printed := make(chan struct{})
 	go func() {

@@ -123,7 +123,7 @@ func progressLine(s sheaf.RunSummary) string {
 		if eta := formatETA(s); eta != "" {
 			line += "  " + eta
 		}
-		if len(s.Waiting) > 0 && p.Running == 0 {
+		if len(s.Waiting) > 0 && p.Running == 0 || awaitsBackground(s) {
 			line += "  waiting: " + phrase.Escape(s.Waiting[0])
 		}
 	}
@@ -166,4 +166,8 @@ func ratesLine(s sheaf.RunSummary) string {
 		return ""
 	}
 	return "  " + strings.Join(parts, " · ")
+}
+
+func awaitsBackground(s sheaf.RunSummary) bool {
+	return len(s.Waiting) > 0 && strings.HasPrefix(s.Waiting[0], sheaf.MsgBackground)
 }

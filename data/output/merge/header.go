@@ -99,8 +99,8 @@ var emptyDigest = func() string {
 	return hex.EncodeToString(sum[:])
 }()
 
-// addWithHeader adds a partition's file to a file with a header.
-func (w *writer) addWithHeader(f, current *sheaf.File, p sheaf.Part) error {
+// addWithHeader adds a partition's file to a file whose lines must end.
+func (w *writer) addWithHeader(f, current *sheaf.File, p sheaf.Part, removesHeader bool) error {
 	j := &w.concat
 	if j.pending {
 		if j.unterminated {
@@ -115,7 +115,7 @@ func (w *writer) addWithHeader(f, current *sheaf.File, p sheaf.Part) error {
 		}
 	}
 	unterminated := current.NoNewline
-	if j.started && p.Size > 0 {
+	if removesHeader && j.started && p.Size > 0 {
 		p.Offset = int64(len(current.Header))
 		p.Size -= p.Offset
 		if p.Size == 0 { // only a header

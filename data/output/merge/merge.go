@@ -184,6 +184,8 @@ func (m *merger) addPartition(byName map[string]int, p *Partition, dst *sorter) 
 			}
 			if m.rules[o].header > 0 {
 				output.TrimHeader(&it.file, m.rules[o].header)
+			} else if m.rules[o].isTable(&f) {
+				output.TrimHeader(&it.file, 1)
 			} else if m.rules[o].merge != sheaf.MergeConcat || !isParquet(f.Header) {
 				it.file.Header, it.file.NoNewline = "", false
 			}
@@ -248,7 +250,11 @@ func (m *merger) addPart(f *sheaf.File, it *item, to *writer) error {
 		Path: it.origin, Size: it.file.Size, SHA256: it.file.SHA256,
 	}
 	if m.rules[it.output].header > 0 {
-		return to.addWithHeader(f, &it.file, part)
+		return to.addWithHeader(f, &it.file, part, true)
+	}
+	if r := m.rules[it.output]; r.checksTables && output.HasRows(it.file.Path) {
+		f.Header, f.NoNewline = "", false
+		return to.addWithHeader(f, &it.file, part, false)
 	}
 	return to.add(f, part)
 }

@@ -14,12 +14,13 @@ import (
 type rule struct {
 	name, merge, conflict string
 	header                int
+	checksTables          bool
 }
 
 func newRule(o sheaf.Output) (rule, error) {
 	r := rule{name: o.Name, merge: cmp.Or(o.Merge, sheaf.MergeUnion), conflict: cmp.Or(o.OnConflict, sheaf.ConflictError)}
 	if r.merge == sheaf.MergeConcat {
-		r.header = o.Header
+		r.header, r.checksTables = o.Header, output.ChecksTables(o)
 	}
 	switch r.merge {
 	case sheaf.MergeUnion, sheaf.MergeConcat, sheaf.MergeNone:
@@ -52,6 +53,7 @@ type group struct {
 	maxPartition  uint32 // highest partition that wrote the path
 	maxDescendant uint32 // highest partition that wrote below the path, plus one
 
+	firstLines      firstLines
 	headerPartition uint32 // partition with the item's header, plus one; 0 if the item has its own
 }
 
@@ -121,6 +123,9 @@ func (m *merger) addDuplicate(g *group, it *item, keep func(*item) error) error 
 		if it.file.Link != "" {
 			return nil
 		}
+		if r.isTable(&it.file) && output.MayHaveHeader(it.file.Path) {
+			g.firstLines.add(&g.item.file, &it.file)
+		}
 		if err := r.checkParquet(g, it); err != nil {
 			return err
 		}
@@ -146,6 +151,9 @@ func (m *merger) closeGroup(open []group, keep func(*item) error) error {
 	g := &open[len(open)-1]
 	it := &g.item
 	r := m.rules[it.output]
+	if err := g.firstLines.check(r.name, it.file.Path); err != nil {
+		return err
+	}
 	if r.merge == sheaf.MergeUnion {
 		switch r.conflict {
 		case sheaf.ConflictRename:

@@ -93,3 +93,10 @@ func (g *ring) skip(missing, rest int64) error {
 	}
 	return g.writeHeader()
 }
+
+// IsStdoutCut reports whether stdout has exceeded its limit, so that its middle is missing.
+func (l *Logs) IsStdoutCut() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.rings[0].dropped() > 0
+}

@@ -85,7 +85,7 @@ func Images(t testing.TB) map[string]containerdtest.Image {
 	python.User, python.Dir, python.Entrypoint = "1000:1000", "/app", []string{"false"}
 	python.Passwd, python.Files["home/app/.profile"] = "app:x:1000:1000::/home/app:/bin/sh\n", nil
 	posix := containerdtest.Busybox(t)
-	for _, applet := range strings.Fields("cp sort tr") {
+	for _, applet := range strings.Fields("cp find grep mkdir rm sort tr") {
 		python.Links["bin/"+applet], posix.Links["bin/"+applet] = "busybox", "busybox"
 	}
 	return map[string]containerdtest.Image{"python": python, "posix": posix}

@@ -89,7 +89,7 @@ func (d *Dialer) Dial(ctx context.Context, purpose Purpose) (net.Conn, Reply, er
 	}
 	if err != nil {
 		err = sheaf.Unavailable.Errorf("no response from %s", d.describe(server)).WithCause(err).
-			WithHint("check that this is the RPC port of a server whose version supports pools")
+			WithHint("check that this is the RPC port of a server; without TLS or ACLs, one on loopback serves only its own user and root")
 	} else if err = reply.Err(); err == nil {
 		d.first.Store(int64(server))
 		d.accepted.Store(int64(server) + 1)

@@ -60,6 +60,8 @@ type Reply struct {
 	// Cores and Memory are those of the pool's template, if there is one.
 	Cores  int        `json:"cores,omitempty"`
 	Memory sheaf.Size `json:"memory,omitempty"`
+	// ACL means that the cluster's users do not trust each other.
+	ACL bool `json:"acl,omitempty"`
 
 	Error  string `json:"error,omitempty"`
 	Hint   string `json:"hint,omitempty"`

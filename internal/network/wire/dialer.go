@@ -20,6 +20,8 @@ type Dialer struct {
 	Keys *pki.Keys // nil: no TLS
 	// PeerKey, if set, is the pki.KeyDigest that the peer of a gRPC connection must have.
 	PeerKey string
+	// Admit, if set, checks the peer of a connection without TLS.
+	Admit func(context.Context, net.Conn) error
 }
 
 // Server returns a connection to the server at address, "host:port". The first call connects; while the peer is
@@ -41,8 +43,7 @@ func (d Dialer) Raft(ctx context.Context, address string) (net.Conn, error) {
 		conf.NextProtos = []string{RaftProtocol}
 		return (&tls.Dialer{Config: conf}).DialContext(ctx, "tcp", address)
 	}
-	var plain net.Dialer
-	conn, err := plain.DialContext(ctx, "tcp", address)
+	conn, err := d.dialTCP(ctx, address)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +99,19 @@ func (d Dialer) connect(address string, verify func(pki.Identity) error) (*grpc.
 		}
 		creds = credentials.NewTLS(conf)
 	}
-	return dial(address, creds)
+	connect := func(ctx context.Context) (net.Conn, error) { return d.dialTCP(ctx, address) }
+	return newClient(address, connect, grpc.WithTransportCredentials(creds))
+}
+
+func (d Dialer) dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil || d.Keys != nil || d.Admit == nil {
+		return conn, err
+	}
+	if err := d.Admit(ctx, conn); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
 }
 
 // prefixedConn writes raft's byte before the first byte of a connection without TLS.

@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 )
@@ -57,12 +56,6 @@ func ServerLimits() []grpc.ServerOption {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveMin, PermitWithoutStream: true}),
 	}
-}
-
-// dial returns a connection that the first call opens.
-func dial(address string, creds credentials.TransportCredentials) (*grpc.ClientConn, error) {
-	connect := func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", address) }
-	return newClient(address, connect, grpc.WithTransportCredentials(creds))
 }
 
 // reconnectMax is the longest backoff between attempts to connect through a function: it knows where to connect, so an

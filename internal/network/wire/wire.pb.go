@@ -10,11 +10,12 @@
 package wire
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1671,11 +1672,13 @@ func (x *Pulse) GetFetching() []*Fetching {
 
 // Fetching is a run that waits for downloads. The numbers are those of all its downloads on the node so far.
 type Fetching struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	Files         uint64                 `protobuf:"varint,2,opt,name=files,proto3" json:"files,omitempty"` // requested
-	Done          uint64                 `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
-	Bytes         uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"` // received
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Run   string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Files uint64                 `protobuf:"varint,2,opt,name=files,proto3" json:"files,omitempty"` // requested
+	Done  uint64                 `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	Bytes uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"` // received
+	// From level 22 on, instead of the numbers: which partition waits for which of its background processes.
+	Background    string `protobuf:"bytes,5,opt,name=background,proto3" json:"background,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1736,6 +1739,13 @@ func (x *Fetching) GetBytes() uint64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *Fetching) GetBackground() string {
+	if x != nil {
+		return x.Background
+	}
+	return ""
 }
 
 // Preparing is a run whose task the node is preparing.
@@ -6061,9 +6071,10 @@ func (x *CheckoutRequest) GetGrants() [][]byte {
 type SurveyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobJson       []byte                 `protobuf:"bytes,1,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
-	Inputs        []string               `protobuf:"bytes,2,rep,name=inputs,proto3" json:"inputs,omitempty"` // their names
-	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`   // runs whose results are inputs
-	Grants        [][]byte               `protobuf:"bytes,4,rep,name=grants,proto3" json:"grants,omitempty"` // data tokens for them
+	Inputs        []string               `protobuf:"bytes,2,rep,name=inputs,proto3" json:"inputs,omitempty"`                                       // their names
+	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`                                         // runs whose results are inputs
+	Grants        [][]byte               `protobuf:"bytes,4,rep,name=grants,proto3" json:"grants,omitempty"`                                       // data tokens for them
+	NamesAndSizes bool                   `protobuf:"varint,5,opt,name=names_and_sizes,json=namesAndSizes,proto3" json:"names_and_sizes,omitempty"` // level 22: the digests cover nothing else, so that the copies of two nodes are equal
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6126,12 +6137,19 @@ func (x *SurveyRequest) GetGrants() [][]byte {
 	return nil
 }
 
+func (x *SurveyRequest) GetNamesAndSizes() bool {
+	if x != nil {
+		return x.NamesAndSizes
+	}
+	return false
+}
+
 // SurveyReply has a digest and a number of files or directories for each of these inputs. Equal data have equal digests.
 type SurveyReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Digest        [][]byte               `protobuf:"bytes,1,rep,name=digest,proto3" json:"digest,omitempty"`
 	Matched       []uint64               `protobuf:"varint,2,rep,packed,name=matched,proto3" json:"matched,omitempty"`
-	Stamp         [][]byte               `protobuf:"bytes,3,rep,name=stamp,proto3" json:"stamp,omitempty"` // for each input, of what its digest misses; clients below level 4 send none
+	Stamp         [][]byte               `protobuf:"bytes,3,rep,name=stamp,proto3" json:"stamp,omitempty"` // for each input, of what its digest misses
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9761,12 +9779,15 @@ const file_wire_proto_rawDesc = "" +
 	"\tpreparing\x18\b \x03(\v2\x18.sheaf.wire.v1.PreparingR\tpreparing\x12\x18\n" +
 	"\areached\x18\t \x01(\bR\areached\x123\n" +
 	"\bfetching\x18\n" +
-	" \x03(\v2\x17.sheaf.wire.v1.FetchingR\bfetching\"\\\n" +
+	" \x03(\v2\x17.sheaf.wire.v1.FetchingR\bfetching\"|\n" +
 	"\bFetching\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05files\x18\x02 \x01(\x04R\x05files\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x04R\x04done\x12\x14\n" +
-	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\"<\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x1e\n" +
+	"\n" +
+	"background\x18\x05 \x01(\tR\n" +
+	"background\"<\n" +
 	"\tPreparing\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1d\n" +
 	"\n" +
@@ -10151,12 +10172,13 @@ const file_wire_proto_rawDesc = "" +
 	"\x0epartition_json\x18\x01 \x01(\fR\rpartitionJson\x12\x16\n" +
 	"\x06chunks\x18\x02 \x03(\fR\x06chunks\x12\x14\n" +
 	"\x05reads\x18\x03 \x03(\tR\x05reads\x12\x16\n" +
-	"\x06grants\x18\x04 \x03(\fR\x06grants\"p\n" +
+	"\x06grants\x18\x04 \x03(\fR\x06grants\"\x98\x01\n" +
 	"\rSurveyRequest\x12\x19\n" +
 	"\bjob_json\x18\x01 \x01(\fR\ajobJson\x12\x16\n" +
 	"\x06inputs\x18\x02 \x03(\tR\x06inputs\x12\x14\n" +
 	"\x05reads\x18\x03 \x03(\tR\x05reads\x12\x16\n" +
-	"\x06grants\x18\x04 \x03(\fR\x06grants\"U\n" +
+	"\x06grants\x18\x04 \x03(\fR\x06grants\x12&\n" +
+	"\x0fnames_and_sizes\x18\x05 \x01(\bR\rnamesAndSizes\"U\n" +
 	"\vSurveyReply\x12\x16\n" +
 	"\x06digest\x18\x01 \x03(\fR\x06digest\x12\x18\n" +
 	"\amatched\x18\x02 \x03(\x04R\amatched\x12\x14\n" +

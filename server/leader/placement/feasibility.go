@@ -61,7 +61,7 @@ func (e *Evaluator) FindReader(job *sheaf.Job) (sheaf.NodeID, error) {
 	local.Multiregion = nil
 	rejected := map[sheaf.NodeID]string{}
 	for _, reason := range e.DryRun(&local).Reasons {
-		if reason.Code == scheduler.NoSource || reason.Code == scheduler.Down {
+		if reason.Code == scheduler.NoSource || reason.Code == scheduler.Down || reason.Code == scheduler.Outdated {
 			for _, id := range reason.Nodes {
 				rejected[id] = reason.Text
 			}

@@ -34,12 +34,12 @@ func TestTakeExpired(t *testing.T) {
 		want   string
 		next   time.Duration
 	}{
-		"few and young":          {10_000, Policy{5, time.Hour, 0}, 9, "[]", time.Hour - 10*time.Second},
-		"too many":               {10_000, Policy{3, time.Hour, 0}, 9, "[r0 r1]", time.Hour - 8*time.Second},
-		"too old":                {12_000, Policy{9, 10 * time.Second, 0}, 9, "[r0 r1 r2]", time.Second},
-		"more than a batch":      {10_000, Policy{1, time.Hour, 0}, 2, "[r0 r1]", 0},
-		"too many but too young": {10_000, Policy{1, time.Hour, 9 * time.Second}, 9, "[r0 r1]", time.Second},
-		"all":                    {10_000, Policy{9, time.Second, 0}, 9, "[r0 r1 r2 r3 r4]", 0},
+		"few and young":          {10_000, Policy{MaxRuns: 5, MaxAge: time.Hour}, 9, "[]", time.Hour - 10*time.Second},
+		"too many":               {10_000, Policy{MaxRuns: 3, MaxAge: time.Hour}, 9, "[r0 r1]", time.Hour - 8*time.Second},
+		"too old":                {12_000, Policy{MaxRuns: 9, MaxAge: 10 * time.Second}, 9, "[r0 r1 r2]", time.Second},
+		"more than a batch":      {10_000, Policy{MaxRuns: 1, MaxAge: time.Hour}, 2, "[r0 r1]", 0},
+		"too many but too young": {10_000, Policy{MaxRuns: 1, MaxAge: time.Hour, MinAge: 9 * time.Second}, 9, "[r0 r1]", time.Second},
+		"all":                    {10_000, Policy{MaxRuns: 9, MaxAge: time.Second}, 9, "[r0 r1 r2 r3 r4]", 0},
 	} {
 		if runs, next := historyWith(5, tt.policy).takeExpired(tt.nowMs, tt.limit); fmt.Sprint(runs) != tt.want || next != tt.next {
 			t.Errorf("%s: got %v and next in %v, want %s and %v", name, runs, next, tt.want, tt.next)
@@ -55,7 +55,7 @@ func TestTakeExpired(t *testing.T) {
 // TestGapDoesNotAgeRuns: days on which no server was up do not make runs older.
 func TestGapDoesNotAgeRuns(t *testing.T) {
 	const day = 24 * time.Hour
-	h := historyWith(0, Policy{10, 7 * day, time.Minute})
+	h := historyWith(0, Policy{MaxRuns: 10, MaxAge: 7 * day, MinAge: time.Minute})
 	h.gap = clock.Gap{EndMs: 20 * day.Milliseconds(), Length: 9 * day}
 	h.insert(finishedRun{"before", 10 * day.Milliseconds()})
 	h.insert(finishedRun{"after", 20 * day.Milliseconds()})

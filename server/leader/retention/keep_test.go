@@ -49,7 +49,7 @@ func TestWithoutKeep(t *testing.T) {
 		a, b := historyWith(n, Policy{}), historyWith(n, Policy{})
 		for range 3 {
 			nowMs, limit := seconds("now").Milliseconds(), rapid.IntRange(1, 9).Draw(t, "limit")
-			a.Policy = Policy{rapid.IntRange(0, 9).Draw(t, "MaxRuns"), seconds("MaxAge"), seconds("MinAge")}
+			a.Policy = Policy{MaxRuns: rapid.IntRange(0, 9).Draw(t, "MaxRuns"), MaxAge: seconds("MaxAge"), MinAge: seconds("MinAge")}
 			b.Policy = a.Policy
 			want, wantNext := a.takeExpired(nowMs, limit)
 			got, gotNext := b.takeExpiredByJob(nowMs, limit, func(sheaf.RunID) (jobKey, int) { return jobKey{}, 0 })

@@ -32,6 +32,8 @@ const (
 type Policy struct {
 	MaxRuns int
 	MaxAge  time.Duration
+	// IsAgeStated means that MaxAge also applies to the newest result of each job.
+	IsAgeStated bool
 	// MinAge is how long every run is kept, so that its submitter learns how it ended.
 	MinAge time.Duration
 }
@@ -51,10 +53,11 @@ type Reaper struct {
 	needed         NeededRuns
 	history        *history
 	tombstones     tombstones
-	anyKeep        atomic.Bool // some job may have keep; without one, a pass need not check the job of each run
-	anyPacks       atomic.Bool // there may be uploads
-	uploadsExpired time.Time   // of the last pass over them; only Run uses it
-	mayRelease     bool        // a run was pinned because others use it; only Run uses it
+	anyKeep        atomic.Bool                // some job may have keep; without one, a pass need not check the job of each run
+	anyPacks       atomic.Bool                // there may be uploads
+	uploadsExpired time.Time                  // of the last pass over them; only Run uses it
+	newest         map[sheaf.RunID]*state.Run // pinned only as the newest results of their jobs; only Run uses it
+	mayRelease     bool                       // a run was pinned because others use it; only Run uses it
 
 	mu        sync.Mutex
 	pressured map[sheaf.NodeID]*wire.Crowded // nodes whose disks are too full, until the next pass
@@ -65,7 +68,7 @@ func New(env control.Env, hub Hub, policy Policy, needed NeededRuns) *Reaper {
 	snap := env.Snapshot()
 	r := &Reaper{
 		Loop: control.NewLoop(env), hub: hub, needed: needed, history: newHistory(snap, policy, env.Clock.Gap),
-		pressured: map[sheaf.NodeID]*wire.Crowded{},
+		pressured: map[sheaf.NodeID]*wire.Crowded{}, newest: map[sheaf.RunID]*state.Run{},
 	}
 	for _, x := range slices.SortedStableFunc(snap.Tombstones(), func(a, b *state.Tombstone) int {
 		return cmp.Compare(a.DeletedMs, b.DeletedMs)
@@ -147,7 +150,10 @@ func (r *Reaper) reap(ctx context.Context) (next time.Duration, err error) {
 		next = scheduler.Sooner(unpinDelay, expiryDelay)
 		if len(runs) > 0 {
 			err = r.deleteRuns(ctx, r.pinAwaited(runs), "retention")
+		} else if runs, expiryDelay = r.takeSurplusResults(); len(runs) > 0 {
+			err = r.deleteRuns(ctx, runs, "retention")
 		} else {
+			next = scheduler.Sooner(next, expiryDelay)
 			more, err = r.releaseExpired(ctx)
 		}
 		if err != nil {
@@ -175,14 +181,21 @@ func (r *Reaper) reap(ctx context.Context) (next time.Duration, err error) {
 	}
 }
 
-// pinAwaited pins the runs that decide whether a standing job has recovered, until another run of that job ends, and those that
-// standing jobs need. It returns the other runs.
+// pinAwaited pins the runs that decide whether a standing job has recovered, until another run of that job ends, those that
+// standing jobs need, and the newest result of each job. It returns the other runs.
 func (r *Reaper) pinAwaited(runs []sheaf.RunID) []sheaf.RunID {
 	snap := r.Snapshot()
 	isNeeded := r.needed(snap)
 	return slices.DeleteFunc(runs, func(id sheaf.RunID) bool {
 		run := snap.Run(id)
-		if run == nil || !snap.AwaitsRecovery(run) && !isNeeded(run) {
+		delete(r.newest, id)
+		switch {
+		case run == nil:
+			return false
+		case snap.AwaitsRecovery(run) || isNeeded(run):
+		case r.keepsAsNewest(snap, run):
+			r.newest[id] = run
+		default:
 			return false
 		}
 		r.history.pin(run)

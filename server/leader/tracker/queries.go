@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -63,12 +64,26 @@ func (t *Tracker) Downloads(run sheaf.RunID) (sum Downloads) {
 	defer t.mu.Unlock()
 	for node, report := range t.nodes {
 		for _, x := range report.fetching {
-			if sheaf.RunID(x.Run) == run {
+			if sheaf.RunID(x.Run) == run && x.Background == "" {
 				sum = Downloads{append(sum.Nodes, node), sum.Files + x.Files, sum.Done + x.Done, sum.Bytes + x.Bytes}
 			}
 		}
 	}
 	return sum
+}
+
+// Background says which task of a run waits for a background process, or returns "".
+func (t *Tracker) Background(run sheaf.RunID) (reason string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, report := range t.nodes {
+		for _, x := range report.fetching {
+			if sheaf.RunID(x.Run) == run && x.Background != "" {
+				reason = max(reason, sheaf.MsgBackground+strings.ToValidUTF8(x.Background, ""))
+			}
+		}
+	}
+	return reason
 }
 
 // HasRunning reports whether a client has reported a running execution of a run. Short ones are reported only when they end.

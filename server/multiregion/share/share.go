@@ -36,12 +36,14 @@ type Ledger struct {
 	adjustments map[sheaf.RunID]state.Adjustments // how the home schedules the runs in shares
 	restarts    map[sheaf.RunID]sheaf.UsageTotals // as last reported, for the runs in unreported
 	warnings    map[sheaf.RunID]int               // how many have been reported, for the same runs
+	images      map[sheaf.RunID]bool              // whether the digest has been reported, likewise
 }
 
 // NewLedger starts a session with a home region. node is the row of this region there.
 func NewLedger(home string, node sheaf.NodeID, session uint64) *Ledger {
 	return &Ledger{
-		home: home, node: node, session: session, unreported: map[sheaf.RunID]map[uint32]uint32{}, shares: map[sheaf.RunID]uint64{},
+		images: map[sheaf.RunID]bool{},
+		home:   home, node: node, session: session, unreported: map[sheaf.RunID]map[uint32]uint32{}, shares: map[sheaf.RunID]uint64{},
 		rejections: map[sheaf.RunID]string{}, unsentRejections: map[sheaf.RunID]bool{}, adjustments: map[sheaf.RunID]state.Adjustments{},
 		restarts: map[sheaf.RunID]sheaf.UsageTotals{}, warnings: map[sheaf.RunID]int{},
 	}
@@ -292,6 +294,9 @@ func (l *Ledger) Warnings(snap *state.Snapshot, run sheaf.RunID) (reports []*wir
 	if r == nil {
 		return nil
 	}
+	if required, _ := level.ForJob(r.Job); r.Image != "" && !l.images[run] && required >= level.Defaults { // so the home knows this report
+		l.images[run], reports = true, append(reports, &wire.PrepareResult{Run: string(run), Digest: r.Image})
+	}
 	all := r.Manifest.Warnings
 	for _, w := range all[min(l.warnings[run], len(all)):] {
 		reports = append(reports, &wire.PrepareResult{Run: string(run), Warning: w})
@@ -308,6 +313,7 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 		defer delete(l.unreported, run)
 		defer delete(l.restarts, run)
 		defer delete(l.warnings, run)
+		defer delete(l.images, run)
 	}
 	if r == nil {
 		return nil

@@ -31,6 +31,8 @@ const month = "1999-11-"
 //	succeed RUN, fail RUN                                 a run ends
 //	step NAME                                             start and succeed
 //	skip NAME DAY, delete RUN, remove NAME                a user does that
+//	miss NAME DAY                                         the scheduled start of a day is not made
+//	backfill NAME [outdated]: JOB DAY REASON; …           check what a backfill starts next
 //	kept NAME: RUN; RUN                                   check which of the job's runs may not expire
 //	plan NAME: ITEM; ITEM                                 check the steps, waits and remakes of the job's plan
 //	status NAME: DAY STATE; DAY STATE                     check its slices
@@ -132,6 +134,11 @@ func (s *scenario) play(line string) {
 		s.apply(&fsm.DeleteRun{Run: name})
 	case "remove":
 		s.apply(&fsm.WriteStanding{What: fsm.WriteStanding_WHAT_DELETE, Namespace: "default", Name: name})
+	case "miss":
+		s.apply(&fsm.StartStanding{Namespace: "default", Name: name, Version: s.standing(name).Version, Skip: "missed",
+			Missed: []*fsm.MissedSlice{{Slice: fsm.NewSliceRecord(day(args), nil), DueMs: 1}}})
+	case "backfill":
+		s.check(s.describeBackfill(name, slices.Contains(args, "outdated")), want)
 	case "kept":
 		s.check(s.keptRuns(name), want)
 	case "plan":
@@ -289,6 +296,20 @@ func (s *scenario) describeStatus(name string) (items []string) {
 			item += ", outdated"
 		}
 		items = append(items, item)
+	}
+	return items
+}
+
+func (s *scenario) describeBackfill(name string, outdated bool) (items []string) {
+	plan, err := s.env().Backfill(s.standing(name), sheaf.BackfillRequest{Outdated: outdated})
+	s.must(err)
+	for _, slice := range plan.Slices {
+		for _, start := range slice.Starts {
+			items = append(items, start.Job+" "+start.Params["day"]+" "+start.Reason)
+		}
+		if slice.Obstacle != "" {
+			items = append(items, slice.Obstacle)
+		}
 	}
 	return items
 }

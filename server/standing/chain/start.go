@@ -1,6 +1,7 @@
 package chain
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -22,7 +23,7 @@ type Start struct {
 func (r *row) repetition(hasSameData bool) Start {
 	s, isOwn := Start{Values: r.Values, Params: sheaf.Params{}}, !r.node.isInherited(r.Key)
 	if hasSameData || r.IsDated() {
-		s.ScheduledMs = r.Last.ScheduledMs
+		s.ScheduledMs = cmp.Or(r.Last.ScheduledMs, r.MissedMs)
 	}
 	hasDefaults := r.HasRun() && !r.Last.Unrepeatable && !r.node.hasChangedSince(&r.Last) && s.ScheduledMs == r.Last.ScheduledMs
 	for name, value := range r.Values {

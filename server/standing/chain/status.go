@@ -62,6 +62,8 @@ func (g *graph) describe(r *row) sheaf.Slice {
 		out.State, out.Reason = sheaf.SliceWaiting, "the job is paused"
 	case step != nil || wait.Reason != "":
 		out.State, out.Reason = sheaf.SliceWaiting, cmp.Or(wait.Reason, g.env.Problem(n.name, r.Key))
+	case r.IsMissed():
+		out.State, out.Reason = sheaf.SliceFailed, "its start was missed"
 	case r.Last.Failed():
 		out.State = sheaf.SliceFailed
 	case r.Last.Status == sheaf.RunCancelled:

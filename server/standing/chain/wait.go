@@ -124,19 +124,28 @@ func (n *node) obstacle() string {
 	return ""
 }
 
-// onlyBeginsSlices reports whether the job has no trigger, and another run of a slice would give the same result: it reads nothing that
-// could be of a later day by now. Such a job often does no more than give each day its slice.
-func (n *node) onlyBeginsSlices() bool {
+// readsOwnDay reports whether the job has no trigger, and another run of a slice would give the same result: it reads nothing that could
+// be of a later day by now.
+func (n *node) readsOwnDay(s *state.Slice) bool {
 	if !n.stands() || n.standing.Paused || n.spec().Trigger != nil || n.hasOneAttempt() || !n.hasValues() {
 		return false
 	}
 	if n.spec().Publish != nil { // a task may read today's data by itself, and must not replace what was published for that day
 		return false
 	}
-	return !slices.ContainsFunc(n.spec().Inputs, func(in sheaf.Input) bool {
-		_, _, isUpload := sheaf.CutUpload(in.Source)
-		return !isUpload && !sheaf.VariesByStart(in.Source)
-	})
+	return !n.wouldFetchLaterData(s) &&
+		!slices.ContainsFunc(n.spec().Inputs, func(in sheaf.Input) bool { return isData(in) && !sheaf.VariesByStart(in.Source) })
+}
+
+// wouldFetchLaterData reports whether a slice is an earlier one of a job without inputs. Its tasks get their data by themselves.
+func (n *node) wouldFetchLaterData(s *state.Slice) bool {
+	return s.Key != n.newest().Key && !slices.ContainsFunc(n.spec().Inputs, isData)
+}
+
+// isData reports whether an input can change between runs.
+func isData(in sheaf.Input) bool {
+	_, _, isUpload := sheaf.CutUpload(in.Source)
+	return !isUpload
 }
 
 // resolve returns the runs of some reads. It waits for those that cannot be read.
@@ -171,8 +180,10 @@ func (p *planner) need(x read, w *Wait) {
 		p.plan.Recheck = scheduler.Sooner(p.plan.Recheck, p.graceLeft(r))
 		w.waitFor("a node with the result of run %s is down", x.Run)
 		return
-	case w.Slice != nil && slices.Contains(p.corrected, w.Slice.Key) && s.Last.Run == x.Run && s.Last.Succeeded() && up.onlyBeginsSlices():
+	case w.Slice != nil && slices.Contains(p.corrected, w.Slice.Key) && s.Last.Run == x.Run && s.Last.Succeeded() && up.readsOwnDay(s):
 		p.plan.Restarts, obstacle = appendNew(p.plan.Restarts, Remake{up.name, x.Key}), ""
+	case up.stands() && s.HasValues() && up.wouldFetchLaterData(s):
+		obstacle = "another run might get today's data, since the job has no inputs: a backfill makes it anyway"
 	case obstacle != "":
 	case !isRepeatable:
 		obstacle = "a run is repeated only once, and not if its start has set parameters"

@@ -75,6 +75,18 @@ func Due(
 	return c, err
 }
 
+// Missed returns the newest scheduled times that a command skips. It returns none if the job says which starts it wants made up for.
+func Missed(job *sheaf.Job, c *fsm.StartStanding) (times []time.Time) {
+	s, err := cron.Parse(job.Periodic.Cron, job.Periodic.TimeZone)
+	if err != nil || job.Periodic.CatchUp != "" {
+		return nil
+	}
+	for t := time.UnixMilli(c.DueMs); !t.IsZero() && t.UnixMilli() < c.LateMs; t = s.Next(t) {
+		times = append(times[max(0, len(times)-maxCatchUp+1):], t)
+	}
+	return times
+}
+
 // catchUp returns the missed start that a run catches up; the zero time if none does. It records skipped starts in c.
 func catchUp(rule string, s *cron.Schedule, due, now time.Time, c *fsm.StartStanding) time.Time {
 	keep := 1
