@@ -16,9 +16,9 @@ import (
 const maxKeyBytes = 16 << 10
 
 var (
-	secretName = regexp.MustCompile(`^(\.env\..*|.*\.(env|p12|pfx|ppk)|\.(envrc|ssh|gnupg|aws|netrc|pgpass|git-credentials))$`)
+	secretName = regexp.MustCompile(`^(\.env\..*|.*\.(env|p12|pfx|ppk)|\.(envrc|ssh|gnupg|aws|netrc|pgpass|git-credentials)|` +
+		`(credentials|secrets|token)\.(json|ya?ml|toml))$`)
 	sampleName = regexp.MustCompile(`example|sample|template`)
-	keyExts    = []string{"", ".pem", ".key", ".p8", ".asc", ".json"}
 	privateKey = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]*PRIVATE KEY( BLOCK)?-----(\s|\\n)`)
 )
 
@@ -34,7 +34,7 @@ func HasSecretName(name string) bool {
 
 // IsPrivateKey reports whether a regular file of this size has a private key.
 func IsPrivateKey(name string, size int64) bool {
-	if size > maxKeyBytes || !slices.Contains(keyExts, strings.ToLower(filepath.Ext(name))) {
+	if size > maxKeyBytes {
 		return false
 	}
 	// O_NONBLOCK saves Go four system calls, and the file may be a FIFO by now.
