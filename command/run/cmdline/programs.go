@@ -8,8 +8,10 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
@@ -35,7 +37,10 @@ func (c *Command) checkPrograms() {
 	var code word
 	for _, args := range calls {
 		c.hint = cmp.Or(c.hint, bracesHint(args))
-		code = append(code, programText(args)...)
+		text := programText(args)
+		if code = append(code, text...); len(text) > 1 { // a value that is the whole program is meant as code
+			c.inProgram = append(c.inProgram, text...)
+		}
 	}
 	isFixed := func(p part) bool {
 		return p.source == literal || slices.Contains([]source{fromOut, fromNumber, fromSlot}, p.source)
@@ -52,6 +57,23 @@ func (c *Command) checkPrograms() {
 				"for a literal %s write {%[2]s}; a value is safer as an argument", start, p.text))
 		}
 	}
+}
+
+// checkProgramValues returns an error if a value would end or change a string in the program of an interpreter.
+func (c *Command) checkProgramValues() error {
+	for _, p := range c.inProgram {
+		if p.source == literal || p.source == fromOut || c.list.Kind == items.Staged {
+			continue
+		}
+		for item := range c.list.Len() {
+			first, _ := c.list.Members(item)
+			if v := c.value(p, position{item: item, member: first}); strings.ContainsAny(v, "'\"\\\n") {
+				return sheaf.Invalid.Errorf("%s stands in the text of a program, which would take its value %.60q for code", p.text, v).
+					WithHint("pass it as an argument after the program, or in a variable: X=" + p.text + " before the command")
+			}
+		}
+	}
+	return nil
 }
 
 // programText returns the argument that is the program of a known interpreter, or nil.
