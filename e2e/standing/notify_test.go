@@ -101,3 +101,41 @@ job "notify" {
 		return !strings.Contains(a.MustRun("job", "status", "second"), "notification")
 	})
 }
+
+// TestStuckRunAlerts: a run that no node can take sends failed after a minute, and recovered once it has succeeded. A held run is silent.
+func TestStuckRunAlerts(t *testing.T) {
+	t.Parallel()
+	var mu sync.Mutex
+	var events []string
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var n sheaf.Notification
+		if err := json.NewDecoder(r.Body).Decode(&n); err != nil {
+			t.Error(err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		events = append(events, n.Event+" "+string(n.Run))
+	}))
+	defer receiver.Close()
+	received := func(n int) (got string) {
+		harness.WaitFor(t, "the receiver has another notification", func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			got = strings.Join(events, ", ")
+			return len(events) >= n
+		})
+		return got
+	}
+	a := harness.StartDev(t)
+	harness.Command{Env: a.Env(), Stdin: receiver.URL}.MustRun(t, "secret", "put", "hook")
+	file := jobspec(t, "job \"j\" {\nshell = \"true\"\nnotify {\nurl_secret = \"hook\"\non = [\"failed\", \"recovered\"]\n}\n}")
+	node := strings.TrimSpace(a.MustRun("node", "list", "-q"))
+	a.MustRun("node", "eligibility", node, "-disable")
+	a.MustRun("job", "run", "-detach", "-hold", "-id", "held", file)
+	a.MustRun("job", "run", "-detach", "-id", "stuck", file)
+	received(1)
+	a.MustRun("node", "eligibility", node, "-enable")
+	if got, want := received(2), "failed stuck, recovered stuck"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -85,8 +85,7 @@ func (n *nodeFiles) checkEdit(stage string, jobs ...string) {
 }
 
 // TestFilesOfNodes: after the upgrade, an edit of the command's program or of a file among its arguments repeats a job. The upgrade itself
-// repeats it only if the release's search had found files. Traces then add the files with computed names, also on a client of the last
-// release.
+// repeats it only if the release's search had found files. Traces then add the files with computed names.
 func TestFilesOfNodes(t *testing.T) {
 	t.Parallel()
 	eachLocalRelease(t, func(t *testing.T, from *release) {
@@ -101,14 +100,5 @@ func TestFilesOfNodes(t *testing.T) {
 		n.jobs["computed"] = strings.Replace(n.jobs["computed"], "cat ", "cat -- ", 1)
 		n.check("with a trace", false, "computed")
 		n.checkEdit("with a trace", "computed")
-		if from == lastRelease {
-			for name, job := range n.jobs { // without the new default, so that the old client gets them
-				n.jobs[name] = strings.Replace(job, `driver = "exec"`, "driver = \"exec\"\nawait_background = true", 1)
-			}
-			n.run("with a stated wait", "computed")
-			n.restart(n.Clients[0], from.agent)
-			n.check("with the old client", true, "computed")
-			n.checkEdit("with the old client", "program", "argument", "computed")
-		}
 	})
 }

@@ -60,3 +60,6 @@ func (d *Dir) others(isWanted func(path string) bool) iter.Seq[string] {
 		}
 	}
 }
+
+// WorkDir returns the working directory of the command that has a state, or "" if that is unknown.
+func WorkDir(path string) string { return string(readDescription(path).Dir) }

@@ -105,8 +105,8 @@ func (o *Orphan) NoteTrace(t *deps.Trace) { o.recorder.NoteTrace(t) }
 func (o *Orphan) Consumed(t *deps.Trace) []string { return o.recorder.Consumed(t) }
 
 // FindOutput is like [Recorder.FindOutput].
-func (o *Orphan) FindOutput(name string) (isRecorded, isEdited bool) {
-	return o.recorder.FindOutput(name)
+func (o *Orphan) FindOutput(name string, items []string) (isRecorded, isEdited bool) {
+	return o.recorder.FindOutput(name, items)
 }
 
 // Record records a task that has succeeded, after commit has moved its outputs into place. Items that have changed later get no stamp, so

@@ -115,8 +115,11 @@ func (r *Recorder) HasEdited(t *deps.Trace) bool {
 	})
 }
 
-// FindOutput reports whether a task has written a file below -o, and whether that has changed since.
-func (r *Recorder) FindOutput(name string) (isRecorded, isEdited bool) { return r.recorded.find(name) }
+// FindOutput reports whether a task has written a file below -o, and whether that has changed since. If there are items, the
+// output of another counts as changed.
+func (r *Recorder) FindOutput(name string, items []string) (isRecorded, isEdited bool) {
+	return r.recorded.find(name, items)
+}
 
 // NoteReturn notes that a file of a task on copies has been moved into place, or deleted for it.
 func (r *Recorder) NoteReturn(name string) { r.copies.noteReturn(name) }

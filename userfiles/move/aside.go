@@ -77,7 +77,7 @@ func (d *Aside) save(path, name string, transfer func(from, to string) error) er
 	if slices.ContainsFunc(d.others, func(dir string) bool { return isCopy(path, dir+"/"+name) }) {
 		return nil
 	}
-	to, err := d.prepare(name)
+	to, err := d.prepare(path, name)
 	if err == nil {
 		err = transfer(path, to)
 	}
@@ -95,8 +95,8 @@ func isCopy(path, other string) bool {
 	return err == nil && !os.SameFile(a, b) && SameContent(path, other)
 }
 
-// prepare returns a free path for a name, and creates the directories above it.
-func (d *Aside) prepare(name string) (string, error) {
+// prepare returns a free path for the name of a file, and creates the directories above it.
+func (d *Aside) prepare(original, name string) (string, error) {
 	if d.path == "" {
 		path := join(d.parent, workdir.ReplacedPrefix+string(d.reason)+strconv.Itoa(int(rand.Int32())))
 		mode := fs.FileMode(0o700) // the files may come from private directories
@@ -109,7 +109,23 @@ func (d *Aside) prepare(name string) (string, error) {
 		d.path = path
 	}
 	to := FreePath(d.path + "/" + name)
-	return to, os.MkdirAll(to[:strings.LastIndexByte(to, '/')], 0o777)
+	return to, makeParents(d.path, original, name)
+}
+
+// makeParents creates the directories of a name below root. None is more open than the one above the original that it stands for.
+func makeParents(root, original, name string) error {
+	name, original = filepath.Dir(name), filepath.Dir(original)
+	if name == "." || name == "/" {
+		return nil
+	}
+	if err := makeParents(root, original, name); err != nil {
+		return err
+	}
+	mode := fs.FileMode(0o777)
+	if info, err := os.Stat(original); err == nil {
+		mode = info.Mode().Perm() | 0o700
+	}
+	return os.MkdirAll(root+"/"+name, mode)
 }
 
 // FreePath returns a path, with a number after it if it is taken.

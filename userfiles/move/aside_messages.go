@@ -15,7 +15,7 @@ const maxQuietBytes = 1 << 30
 
 // reportFormats have verbs for the files, and for their directory.
 var reportFormats = map[Reason]string{
-	Edited:    "outputs have replaced files that had changed since their tasks: %s\nthose are kept in %s: remove what you do not need",
+	Edited:    "outputs have replaced files that their items had not left so: %s\nthose are kept in %s: remove what you do not need",
 	Originals: "tasks run again on files that they have already edited: %s\ncopies are kept in %s: remove what you do not need",
 	Pruned: "-prune has moved outputs aside that may be all that is left of their items: %s\n" +
 		"they are kept in %s: remove what you do not need",

@@ -266,6 +266,9 @@ func (w *walker) warn(dir string, err error) {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return
 	}
+	if filepath.Base(dir) != "lost+found" { // the file system's own
+		w.list.Unreadable = append(w.list.Unreadable, filepath.Clean(dir))
+	}
 	switch count := len(w.list.Warnings); {
 	case count < maxWarnings:
 		w.list.warnf("skipped directory %q: %v", dir, cause(err))

@@ -64,6 +64,8 @@ type List struct {
 	Columns  []string // of rows and sweeps; files and lines have one column, "1"
 	Warnings []string
 	Notes    []string
+	// Unreadable has the directories that may have further matches of a glob.
+	Unreadable []string
 
 	// Inputs have the files of URLs, and Split finds those of a Staged list.
 	Inputs []sheaf.Input

@@ -46,6 +46,14 @@ func NewOut(ui *output.UI, w *workload.Work, dir *outdir.Dir, bucket *outbucket.
 	if w.Plan == nil || !w.Command.UsesOut() || w.Once() || w.List.Kind == items.Pieces {
 		return o, nil
 	}
+	if w.List.Kind == items.Files && !w.List.Batched() {
+		dir.Items = func(partition int) (paths []string) {
+			for member := range w.Plan.Members(partition) {
+				paths = append(paths, w.List.Values(member)[0])
+			}
+			return paths
+		}
+	}
 	partitions := w.Plan.Len()
 	if w.List.Kind == items.Objects { // tasks have only copies of them
 		partitions = 0

@@ -15,7 +15,7 @@ func TestLosesNoFile(t *testing.T) { losstest.Run(t, lossWriter) }
 // lossWriter writes each delivery as a run with one task.
 func lossWriter(t *testing.T, dir string) losstest.Writer {
 	recorded := losstest.Files{} // stands for the journal
-	findOutput := func(name string) (isRecorded, isEdited bool) {
+	findOutput := func(name string, _ []string) (isRecorded, isEdited bool) {
 		committed, isRecorded := recorded[name]
 		current, _ := os.ReadFile(filepath.Join(dir, name))
 		return isRecorded, isRecorded && string(current) != committed

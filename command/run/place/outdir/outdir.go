@@ -41,6 +41,8 @@ type Dir struct {
 	OnClose func()
 	// KeepReplaced has commits keep the files that they replace, even if their tasks have consumed no item.
 	KeepReplaced bool
+	// Items returns the files of a partition. It is nil if the items are no files, or come in batches.
+	Items func(partition int) []string
 	// LinkAll has OpenForTasks link to the entries of all parents, and not only of those below the working directory. It is not the
 	// default, because zip -r or scp -r of the directory would follow the links into the user's home.
 	LinkAll bool
