@@ -20,6 +20,9 @@ type WorkingDir struct {
 	Files  []*driverpb.Mount // the job's own files; their targets are relative
 }
 
+// FixedWorkName is where, in the directory of the driver exec, programs with mounts see their working directory.
+const FixedWorkName = "task"
+
 // WorkspaceMount is the target of the mount with all of a workspace. Containers get it in addition to the working directory.
 const WorkspaceMount = workdir.Mount
 

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"path"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -126,6 +127,8 @@ func mountSpace(start *driverpb.Start, d *runData, space *sandbox.Space) {
 	if d.driver.HostPaths {
 		sandbox.HostPaths(start.Env, start.Mounts)
 		space.NoteHostPaths(d.job.Inputs)
+	} else if d.job.Task.Driver == "exec" {
+		space.NoteNamedDirs(filepath.Join(s.cfg.Dir, "drivers", "exec", drivers.FixedWorkName))
 	}
 }
 

@@ -306,6 +306,17 @@ func (s *Space) NoteHostPaths(inputs []sheaf.Input) {
 	}
 }
 
+// NoteNamedDirs is like [Space.NoteHostPaths] for a shell that has mounts, and sees its working directory at a path of the host.
+func (s *Space) NoteNamedDirs(workDir string) {
+	if s.namedDirs == nil {
+		return
+	}
+	s.Aliases = nil
+	for _, in := range s.namedDirs.Inputs {
+		s.Aliases = append(s.Aliases, output.Alias{Host: filepath.Join(workDir, in.Name), Mount: in.Mount})
+	}
+}
+
 // Reattach returns the space of an execution that an earlier process started.
 func (r *Root) Reattach(run sheaf.RunID, partition, attempt uint32, outputs []output.Dir, aliases []output.Alias) *Space {
 	s := &Space{dir: filepath.Join(r.dir, string(run), AttemptName(partition, attempt)), Outputs: outputs, Aliases: aliases}

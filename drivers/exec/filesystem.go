@@ -116,10 +116,7 @@ func (t *slot) mountFilesystem(f *filesystem, handle string, mounts []*driverpb.
 	return t.asUser(func() error { return attachFiles(f.dir, files) })
 }
 
-// fixedWorkName is the name of [slot.fixedWorkDir].
-const fixedWorkName = "task"
-
 // fixedWorkDir returns where all programs see their working directory, if that is a mount.
 func (t *slot) fixedWorkDir() string {
-	return filepath.Join(filepath.Dir(filepath.Dir(t.work.path)), fixedWorkName)
+	return filepath.Join(filepath.Dir(filepath.Dir(t.work.path)), drivers.FixedWorkName)
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/mount"
 )
@@ -123,7 +124,7 @@ func (k *cachedView) reenter(mounts []*driverpb.Mount) error {
 	for _, o := range outputs {
 		// Without MNT_DETACH this fails if links have led another mount below the output.
 		flags := 0
-		if filepath.Base(o.target) == fixedWorkName { // the inputs of a shell go with it
+		if filepath.Base(o.target) == drivers.FixedWorkName { // the inputs of a shell go with it
 			flags = unix.MNT_DETACH
 		}
 		if err := unix.Unmount(o.target, flags); err != nil {

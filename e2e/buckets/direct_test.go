@@ -48,7 +48,7 @@ func newUserSite(u *user, servers int, drivers string) *site {
 			return intercept != nil && (*intercept)(w, r)
 		})
 	}
-	s.cluster = harness.StartCluster(t, harness.ClusterConfig{Servers: servers, Clients: 2, ServerSettings: shortLeases,
+	s.cluster = harness.StartCluster(t, harness.ClusterConfig{Insecure: true, Servers: servers, Clients: 2, ServerSettings: shortLeases,
 		ClientSettings: "slots = 2\ndrivers = [" + drivers + "]" + s.clientBlock(counter(&s.byLasting))})
 	s.token = s.cluster.Servers[0].JoinToken("spot")
 	s.config = s.writeConfig(s.clientBlock(counter(&s.byPool)))
@@ -308,7 +308,8 @@ func TestDirectKeepsNamespacesApart(t *testing.T) {
 	t.Parallel()
 	s := &site{user: newUser(t)}
 	access := strings.Replace(s.clientBlock(s.endpoint), "writable", "namespaces = [\"team\"]\nwritable", 1)
-	s.cluster = harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ClientSettings: `drivers = ["exec"]` + access})
+	s.cluster = harness.StartCluster(t,
+		harness.ClusterConfig{Insecure: true, Servers: 1, Clients: 1, ClientSettings: `drivers = ["exec"]` + access})
 	s.Put(t, "lake/pub/r/7/outputs/x", "the team's")
 	s.cluster.Submit("r", s.publishing(1, "true", ""))
 	s.cluster.Servers[0].MustRun("job", "stop", "r")

@@ -112,7 +112,7 @@ func TestBuckets(t *testing.T) {
 	write(t, gate, "")
 	a.MustRun("job", "wait", run)
 	for source, wantMessage := range map[string]string{
-		"s3://data/nothing/": "matched nothing",
+		"s3://data/nothing/": "no objects",
 		"s3://other/in/":     "s3",
 	} {
 		if r := a.Run("input", "preview", job(source, "/*")); r.Code == 0 || !strings.Contains(r.Stderr, wantMessage) {

@@ -46,7 +46,7 @@ func startConfined(t *testing.T, c *harness.Cluster, u harness.User, memory int6
 // TestShortageOfMemory: twelve tasks that look small all take a third of the node at the same time.
 func TestShortageOfMemory(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, ClientSettings: `drivers = ["exec"]`})
+	c := harness.StartCluster(t, harness.ClusterConfig{Insecure: true, Servers: 1, ClientSettings: `drivers = ["exec"]`})
 	client, gate := startConfined(t, c, harness.User{IsRoot: true}, 2<<30), filepath.Join(c.Shared, "gate")
 	const keep = `/usr/bin/python3 -c 'import os; b = b"x" * (450 << 20); ` +
 		`os.system("touch %[1]s.full; until [ -e %[1]s ]; do sleep 0.2; done")'`
@@ -100,7 +100,7 @@ func splitJob(t *testing.T, c *harness.Cluster, files int, script, settings stri
 func TestSpikeStallsNoNode(t *testing.T) {
 	t.Parallel()
 	harness.EachUser(t, func(t *testing.T, u harness.User) {
-		c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, ClientSettings: `drivers = ["exec"]`})
+		c := harness.StartCluster(t, harness.ClusterConfig{Insecure: true, Servers: 1, ClientSettings: `drivers = ["exec"]`})
 		startConfined(t, c, u, 1<<30)
 		c.Submit("r", splitJob(t, c, 20, "if [ ${item.name} = 0 ]; then "+holdMemory(420)+"; touch spiked; "+
 			"until [ $(ls done* | wc -l) = 19 ]; do sleep 0.2; done; "+
@@ -113,7 +113,7 @@ func TestSpikeStallsNoNode(t *testing.T) {
 func TestDownloadsThenComputing(t *testing.T) {
 	t.Parallel()
 	harness.EachUser(t, func(t *testing.T, u harness.User) {
-		c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, ClientSettings: `drivers = ["exec"]`})
+		c := harness.StartCluster(t, harness.ClusterConfig{Insecure: true, Servers: 1, ClientSettings: `drivers = ["exec"]`})
 		startConfined(t, c, u, int64(runtime.NumCPU()+2)*256<<20)
 		c.Submit("r", splitJob(t, c, 3*runtime.NumCPU(), "sleep 1; "+holdMemory(220), "retry { attempts = 1 }"))
 		checkFirstAttempts(t, c, "r")
@@ -124,7 +124,7 @@ func TestDownloadsThenComputing(t *testing.T) {
 func TestTaskThatOutgrowsTheNode(t *testing.T) {
 	t.Parallel()
 	harness.EachUser(t, func(t *testing.T, u harness.User) {
-		c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, ClientSettings: `drivers = ["exec"]`})
+		c := harness.StartCluster(t, harness.ClusterConfig{Insecure: true, Servers: 1, ClientSettings: `drivers = ["exec"]`})
 		startConfined(t, c, u, 512<<20)
 		c.Submit("r", shellJob(holdMemory(1000), "retry { attempts = 1 }"))
 		waitFailure(t, c, "r", "of memory")

@@ -33,14 +33,20 @@ func TestFilesNextToTheJobspec(t *testing.T) {
 		}
 		return out
 	}
-	run("", "", "got abc 0.", `were not sent: ".env"`, "add the comment # .env")
+	p.write(".sheafignore", ".env\n")
+	run("", "", "got abc 1.")
 	p.ran()
-	run("", "", "got abc 0.", "1 reused")
+	run("", "", "got abc 1.", "1 reused")
 	p.wantRan("with the files that it has missed")
 	p.write("more/c", "C")
-	run("", "", "got abC 0.", "(changed task since")
-	if out := run("-L", "# .env", "got abCd 1."); strings.Contains(out, "warning") {
+	run("", "", "got abC 1.", "(changed task since")
+	p.write(".sheafignore", "")
+	if out := run("-L", "; : .env", "got abCd 1."); strings.Contains(out, "warning") {
 		t.Errorf("got\n%s\nwant no missed files", out)
+	}
+	p.write("p.hcl", "job \"a\" {\n shell = \"z=nv; cat .e$z || true # .env\"\n}")
+	if out := p.run("state", 3, "run", "p.hcl"); !strings.Contains(out, `looked for the secret file ".env"`) {
+		t.Errorf("got\n%s\nwant an error about the file that only a comment names", out)
 	}
 }
 
@@ -86,13 +92,14 @@ func TestHiddenMatches(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
 	p.write("in/.d/a.csv", "")
+	p.write("in/b.csv", "")
 	p.write("p.hcl", `job "a" {
   input "in" { source = "in" }
   split { glob = "**/*.csv" }
   shell = "true"
 }`)
 	for range 2 {
-		if out := p.run("state", 0, "run", "p.hcl"); !strings.Contains(out, "1 match is hidden") {
+		if out := p.run("state", 0, "run", "p.hcl"); !strings.Contains(out, "1 hidden name was skipped") {
 			t.Errorf("got\n%s\nwant a warning about .d", out)
 		}
 	}

@@ -20,7 +20,7 @@ func TestPathsThroughLinks(t *testing.T) {
 		{"own results and state", `mkdir ../scratch; echo a >f.txt; ln -s ../scratch out; ln -s "$XDG_STATE_HOME" state; ln -s .. up
 			mkdir -p "$XDG_STATE_HOME/sheaf"; echo s >"$XDG_STATE_HOME/sheaf/s.txt"
 			job . 'split { glob = "**/*.txt" }' 'cat ${item.path} >>o/all.txt'
-			r -o out; r -o out -q 2>&1 | grep -c 'not followed.*/out.*/state.*/up.*its results'; cat out/j/o/all.txt
+			r -o out; r -o out -q 2>&1 | grep -c 'ignored.*/out.*/state.*/up'; cat out/j/o/all.txt
 			ln -s out/j/o/all.txt g.txt; exits 3 r -o out 2>&1 | grep -c 'g.txt" is a link out of the source'`, "1\na\n1\n"},
 		{"within the input", `mkdir -p d/{runs/B,s/A}; echo A >d/s/A/f; echo B >d/runs/B/f; ln -s ../runs/B d/s/B
 			job d 'split { glob = "s/*/" }' 'cat ${item.path}/f'; r`, "A\nB\n"},

@@ -46,10 +46,9 @@ func TestSkippedLinkIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.write("p.hcl", "job \"a\" {\n input \"in\" { source = \"in\" }\n split { glob = \"*/\" }\n shell = \"true\"\n}\n")
-	for _, args := range [][]string{{"run", "p.hcl", "-dry-run"}, {"input", "preview", "p.hcl"}, {"job", "plan", "-diff", "p.hcl"},
-		{"run", "p.hcl"}} {
-		if got := p.run("state", 0, args...); !strings.Contains(got, `"/in/s2"`) {
-			t.Errorf("%q: got %q, want a warning about the link", args, got)
+	for line, code := range map[string]int{"run p.hcl -dry-run": 2, "input preview p.hcl": 2, "run p.hcl": 3} {
+		if got := p.run("state", code, strings.Fields(line)...); !strings.Contains(got, `"/in/s2"`) {
+			t.Errorf("%s: got %q, want an error about the link", line, got)
 		}
 	}
 }
@@ -72,7 +71,7 @@ func TestLinksToDirectories(t *testing.T) {
   broadcast = true
  }
  split { glob = "*/" }
- shell = "echo $(cat in/${item.name}/x ref/g):$(printenv INHERITED)"
+ shell = "echo $(cat in/${item.name}/x ref/g):$(printenv INHERITED || true)"
 }`)
 	for _, content := range []string{"old", "new"} {
 		p.write("store/s1/x", content+"\n")

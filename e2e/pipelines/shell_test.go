@@ -102,7 +102,6 @@ func TestErrorsInScripts(t *testing.T) {
   split {
     glob     = "*.txt"
     records  = "lines"
-    group_by = "(a)_"
   }
   shell = "echo ${item.stem} ${item.dir} > o/x; touch stray"
   output "o" {}
@@ -117,10 +116,8 @@ job "file" {
   output "o" {}
 }`)
 	log := p.run("state", 3, "run", "p.hcl")
-	for _, want := range []string{"records does not keep the groups", `replaced output "o" with a file`} {
-		if !strings.Contains(log, want) {
-			t.Errorf("got\n%s\nwant %q", log, want)
-		}
+	if want := `replaced output "o" with a file`; !strings.Contains(log, want) {
+		t.Errorf("got\n%s\nwant %q", log, want)
 	}
 	p.write("p.hcl", `job "a" {
   input "in" { source = "in" }

@@ -75,7 +75,7 @@ func TestImageWithContainerd(t *testing.T) {
 		newImageUser(t, 0, "CONTAINERD_ADDRESS="+daemon.Address).checkFiles()
 	})
 	t.Run("cluster", func(t *testing.T) {
-		c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1,
+		c := harness.StartCluster(t, harness.ClusterConfig{Insecure: true, Servers: 1, Clients: 1,
 			ClientSettings: fmt.Sprintf("drivers = [\"containerd\"]\ncontainerd {\n address = %q\n}", daemon.Address)})
 		newImageUser(t, nobody, c.Servers[0].Env()...).checkFiles("-on", "cluster")
 	})

@@ -21,7 +21,7 @@ func TestEarlierFilesInOut(t *testing.T) {
 		"other files": {line: `mkdir -p o/d; touch o/{a.ckpt,b_001,z,d/z}; ` + copying + "echo o/* o/d/*",
 			stdout: "o/a o/a.ckpt o/b o/b_001 o/d o/z o/d/z\n", quiet: true},
 		"in a directory": {line: `mkdir -p o/b; touch o/b/{p,q}; agent run c/b -o o -- 'rm -rf {out}; mkdir {out}; cp {} {out}/p'; ` +
-			"ls o/b; cat o/b/p", stdout: "p\nq\n2\n", quiet: true},
+			"ls o/b; cat o/b/p", stdout: "p\nq\n2\n"},
 		"earlier step": {line: `agent run 'c/*' -o o -- 'cp {} {out}/m'; agent run 'c/*' -o o -- ls {out}/`,
 			want: "2 tasks succeeded without a file"},
 		"link":      {line: `mkdir o; echo old >x; ln -s ../x o/a; ` + copying + "cat x o/a", stdout: "old\n1\n", quiet: true},
@@ -33,7 +33,7 @@ func TestEarlierFilesInOut(t *testing.T) {
 		"test -f":        {line: guarded(`mkdir -p {out//}; test -f "{out}"`) + kept, stdout: "mine\n"},
 		"test -s":        {line: guarded(`[[ -s {} && -s {out}.x ]]`) + kept, stdout: "mine\n"},
 		"test -nt":       {line: guarded(`[ {out} -nt {} ]`) + kept, stdout: "mine\n"},
-		"test of result": {line: guarded(`cp {} {out}; [ -s {out} ]`) + "ls -A o; cat o/a", stdout: "a\n1\n", quiet: true},
+		"test of result": {line: guarded(`cp {} {out}; [ -s {out} ]`) + "cat o/a o/.sheaf-replaced-*/a", stdout: "1\nmine\n"},
 
 		"fewer batches": {line: `mv c/a c/1; mv c/b c/2; for n in 1 2; do agent run 'c/*' -n $n -resume -o o -- 'cat {} >{out}.txt'; done`,
 			want: `"o/2.txt" is left from a run with more batches`},

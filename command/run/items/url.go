@@ -37,7 +37,7 @@ func cutGlob(url string) (source, glob string) {
 // setGlob lets a split select what the glob of a URL does. Without a glob, that is every file.
 func setGlob(s *sheaf.Split, word string) error {
 	if word == "" {
-		s.Glob = "/**"
+		s.Glob, s.TakesHidden = "/**", true // a whole prefix, like a whole directory
 		return nil
 	}
 	text, err := glob.FromShell(word)

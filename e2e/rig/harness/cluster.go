@@ -21,6 +21,7 @@ type ClusterConfig struct {
 	LogLevel                       string
 	TLS                            bool     // also encrypts gossip
 	ACL                            bool     // Start bootstraps a management token
+	Insecure                       bool     // other users may use it without tokens
 	Binary                         string   // default: the agent of this tree
 	Keys                           *Keys    // default: new ones
 	Network                        *Network // gives each agent a Machine; nil for loopback
@@ -94,6 +95,9 @@ func (c *Cluster) newAgent(name, role, body string) (a *Agent) {
 	if c.Config.TLS {
 		a.Body += c.Config.Keys.blocks(role, name, cmp.Or(a.Bind, "127.0.0.1"))
 		a.Address, a.CACert = "https://"+a.hostPort(a.Ports.HTTP), c.Config.Keys.CACert
+	}
+	if c.Config.Insecure {
+		a.Body += "\ninsecure = true\n"
 	}
 	if c.Config.ACL {
 		a.Body += "acl {\n  enabled = true\n}\n"
