@@ -89,7 +89,7 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 		start.Share = x.ID // a supervisor gets the variables over a socket, and containerd would store them
 	}
 	if space := findSpace(x); space != nil {
-		mountSpace(start, d, space)
+		s.mountSpace(start, d, space)
 		s.mountShellDir(start, x, space)
 	}
 	addMounts(start, d.files...)
@@ -113,7 +113,7 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 }
 
 // mountSpace gives a task its directories and the files of its secrets.
-func mountSpace(start *driverpb.Start, d *runData, space *sandbox.Space) {
+func (s *starter) mountSpace(start *driverpb.Start, d *runData, space *sandbox.Space) {
 	start.Mounts, start.WorkDir, start.Stdin = space.Mounts, space.Scratch, space.Stdin
 	addMounts(start, d.secrets.mounts...)
 	workspace := space.WorkspaceDir()

@@ -124,15 +124,15 @@ func TestWhatTasksFind(t *testing.T) {
 	}
 }
 
-// TestUpgradeKeepsDirectoriesOpen: with ACLs and without root, tasks could no longer create files in the home directory.
+// TestUpgradeKeepsDirectoriesOpen: with ACLs and without root, the tasks of administrators can create files in the home directory.
 func TestUpgradeKeepsDirectoriesOpen(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, nobody, withoutUsers, "")
 	if got := n.run("a", jobFile(t, "echo kept > /srv/home/new; cat /srv/home/new", "", "")); got != "kept\n" {
 		t.Errorf("got %q, want the content of a new file in the home directory", got)
 	}
-	if !strings.Contains(n.Log(), "exec tasks can read the agent's keys") {
-		t.Errorf("got no warning that nothing is hidden:\n%s", n.Log())
+	if !strings.Contains(n.Log(), "which Landlock hides") {
+		t.Errorf("got no warning about what is closed to the tasks of others:\n%s", n.Log())
 	}
 }
 
