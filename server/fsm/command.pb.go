@@ -11,14 +11,12 @@
 package fsm
 
 import (
+	wire "github.com/sheaf-run/agent/internal/network/wire"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-
-	wire "github.com/sheaf-run/agent/internal/network/wire"
 )
 
 const (
