@@ -51,7 +51,8 @@ func (w *Wait) HasExpired(pid int) bool {
 // Lines returns the notice and the error about a process.
 func Lines(process string, timeout time.Duration) (notice, expired string) {
 	return noticePrefix + process + "\n",
-		fmt.Sprintf("error: %s was killed %s after the command exited; stop it in the command, or state await_background\n", process, timeout)
+		fmt.Sprintf("error: %s was killed %s after the command exited; stop it in the command, or state await_background\n",
+			process, timeout)
 }
 
 func describe(pid int) string {

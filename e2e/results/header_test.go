@@ -1,9 +1,9 @@
 package results
 
 import (
-	"strings"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
