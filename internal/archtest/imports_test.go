@@ -58,7 +58,7 @@ var mayImport = map[string][]string{
 	"drivers/cgroup":     {"sheaf", "drivers/proctree"},
 	"drivers/internal":   {"drivers/driverpb", "drivers/proctree"},
 	"drivers/mount":      {"drivers/driverpb", "data/beneath"},
-	"drivers/reaper":     {},
+	"drivers/reaper":     {"drivers/background"},
 	"drivers/background": {},
 	"drivers/trace":      {"sheaf/subpath", "sheaf/toolpath", "drivers/proctree", "userfiles/deps", "internal/fsuser"},
 	"drivers/supervisor": {"data/rmtree", "drivers/proctree", "drivers/background"},
