@@ -87,7 +87,7 @@ func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]b
 func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, *sheaf.Workspace, error) {
 	job, node := req.Job, &req.Node
 	task, err := sandbox.Compile(req.Run, job, req.Partitions, sandbox.Node{NodeID: node.ID, NodeName: node.Name, Region: node.Region,
-		Datacenter: node.Datacenter, Attributes: node.Attributes})
+		Datacenter: node.Datacenter, Attributes: node.Attributes, IsCheckout: true})
 	if err != nil {
 		return nil, nil, err
 	}

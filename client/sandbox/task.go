@@ -20,6 +20,7 @@ const ShardMount = "/run/sheaf"
 // Node describes the node to its executions.
 type Node struct {
 	IsPod      bool
+	IsCheckout bool // the task runs from a script, for which nothing moves its inputs and outputs into the working directory
 	NodeID     sheaf.NodeID
 	NodeName   string
 	Region     string
@@ -79,8 +80,9 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 	}
 	var err error
 	var config map[string]any
-	config, t.script = launchConfig(&job.Task, canHaveDirs(job, node))
-	t.hasDirs = t.script != nil && canHaveDirs(job, node)
+	hasDirs := !node.IsCheckout && canHaveDirs(job, node)
+	config, t.script = launchConfig(&job.Task, hasDirs)
+	t.hasDirs = t.script != nil && hasDirs
 	if t.raw, err = marshalConfig(config); err != nil {
 		return nil, fmt.Errorf("write config of task %q: %w", job.Task.Name, err)
 	}

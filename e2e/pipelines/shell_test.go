@@ -112,7 +112,7 @@ job "copy" {
   output "p" {}
 }
 job "file" {
-  shell = "rm o; echo x > o"
+  shell = "rm -r o; echo x > o"
   output "o" {}
 }`)
 	log := p.run("state", 3, "run", "p.hcl")
