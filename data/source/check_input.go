@@ -26,8 +26,12 @@ func CheckInputs(ctx context.Context, job *sheaf.Job, cfg Config) error {
 		return nil
 	}
 	for _, in := range job.Inputs {
-		scheme, _, _ := strings.Cut(in.Source, "://")
+		scheme, rest, _ := strings.Cut(in.Source, "://")
 		isBucket := schemes.Lookup(scheme).Root == schemes.BucketPattern
+		isListed := isBucket && !strings.Contains(strings.TrimSuffix(rest, "/"), "/") && job.Split != nil && job.Split.Rows != nil
+		if isListed { // a whole bucket, whose objects the rows name
+			continue
+		}
 		if in.Latest || !isBucket && scheme != "file" && scheme != "upload" {
 			continue
 		}

@@ -55,8 +55,8 @@ func TestGlobsAsInADirectory(t *testing.T) {
 		u.wantRan(u.run(0, "agent run "+flag+" 's3://lake/t/day[[:digit:]][]1]/**.csv'"+reportItem), "a.csv")
 		var prefix atomic.Value
 		u.setInterceptor(func(_ http.ResponseWriter, r *http.Request) bool {
-			if r.URL.Query().Has("prefix") {
-				prefix.Store(r.URL.Query().Get("prefix"))
+			if listed := r.URL.Query().Get("prefix"); r.URL.Query().Has("prefix") && listed != "t/latest.json/" { // the check for results
+				prefix.Store(listed)
 			}
 			return false
 		})
