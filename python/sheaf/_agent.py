@@ -17,6 +17,7 @@ _ADVICE = {"install-packages": "add python=True or conda=FILE",
            "write-to-out": "return results from the call or write a new file in each call, and print logs",
            "print-or-write": "return the data, or write one file", "own-file": "give each call its own file",
            "no-resume": "change the key of resume", "no-trace": "add trace=False", "rerun": "add rerun=True",
+           "accept": "add accept=True",
            "rerun-is-set": "rerun=True is set",
            "still-open": " after the call\nclose it before the function returns: use `with open(...)`, or contextlib.closing for a "
                          "database or a handler of logging"}
@@ -77,7 +78,7 @@ def check_keywords(error: str, options: Mapping[str, Any]) -> None:
 def advice(text: str) -> str:
     """Returns a message with the remedies of Python in the place of those of the command line."""
     text = re.sub(r"<<([a-z-]+)>>", lambda code: _ADVICE.get(code[1], code[0]), text)
-    text = re.sub(r"(?<=to send them, add )(-with [^;]*)(?=;)", _shared_paths, text)
+    text = re.sub(r"(?:(?<=to send them, add )|(?<=to send it, add ))(-with [^;]*)(?=;)", _shared_paths, text)
     text = re.sub(r"add -ignore (?!PATH)(.+)", lambda match: f"add ignore={shlex.split(match[1])[0]!r}", text)
     text = re.sub(r"(?<= with )-with\b(?! PATH| DIR)", "with_=", text)
     return re.sub(r"(?<!\S)-(with|project|ignore) (PATH|DIR)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)

@@ -6,6 +6,8 @@ import hashlib
 import io
 import itertools
 import os
+import pickle
+import sys
 from typing import Any, Iterable, Iterator
 
 # The tracer ends the trace of a call when this path is probed.
@@ -16,6 +18,8 @@ _MAX_MARK_BYTES = 4000
 _MAX_NAME_LENGTH = 255
 _MAX_ITEM_PARTS = 100  # that are searched for names
 _MAX_ABSENT_VARIABLES = 1000
+_GENERATORS = {"Random", "Generator", "RandomState", "BitGenerator"}
+SEED_HINT = "pass another seed with each item, and create the generator from it in the function"
 
 
 def mark_start(script: str = "", lines: Iterable[str] = ()) -> None:
@@ -72,8 +76,21 @@ def content_key(path: str, inputs: dict[str, str]) -> bytes:
     return digest.digest()
 
 
-def watch_variables(variables: dict[str, bool]) -> None:
-    """From now on adds each environment variable that is looked up by its name, with whether it was missing."""
+def _is_users_lookup() -> bool:
+    """Reports whether the user's own code looks a variable up. Libraries look for many that they do not need."""
+    frame: Any = sys._getframe(2)
+    while frame and frame.f_globals.get("__name__") in ("os", "collections.abc", "_collections_abc"):
+        frame = frame.f_back
+    file = frame.f_code.co_filename if frame else "<frozen"
+    return "-packages" + os.sep not in file and not file.startswith(("<frozen", os.path.dirname(os.__file__) + os.sep))
+
+
+def watch_variables(variables: dict[str, bool], left_behind: dict[str, bool]) -> None:
+    """From now on adds each environment variable that is looked up by its name, with whether it was missing.
+
+    A lookup of one that only the caller has raises, because a default would silently take its place. Libraries get that only for the
+    variables whose value in left_behind is true.
+    """
     cls: Any = type(os.environ)
     get, iterate = cls.__getitem__, cls.__iter__
     listed: dict[object, object] = {}  # the very strings that iteration has yielded
@@ -88,14 +105,45 @@ def watch_variables(variables: dict[str, bool]) -> None:
         try:
             value = get(self, name)
         except KeyError:
+            text = os.fsdecode(name)
+            if text in left_behind and (left_behind[text] or _is_users_lookup()):
+                raise RuntimeError(f"the caller has the environment variable {text}, but workers do not get it\n"
+                                   f'to send it, add env=["{text}"]; to do without it, first delete it from os.environ') from None
             if len(variables) < _MAX_ABSENT_VARIABLES:
-                variables.setdefault(os.fsdecode(name), True)
+                variables.setdefault(text, True)
             raise
         if listed.get(name) is not name:
             variables.setdefault(os.fsdecode(name), False)
         return value
 
     cls.__iter__, cls.__getitem__ = __iter__, __getitem__
+
+
+def is_generator(value: object) -> bool:
+    """Reports whether it is a generator of random or numpy.random."""
+    kind = type(value)
+    return str(kind.__module__).startswith(("random", "numpy.random")) and any(base.__name__ in _GENERATORS for base in kind.__mro__)
+
+
+class Generators:
+    """The random generators of which each worker has the same copy."""
+
+    def __init__(self, seeders: list[str]) -> None:
+        self._seeders = seeders  # the methods that the code mentions
+        self._states: dict[int, tuple[object, bytes]] = {}
+
+    def add(self, generators: list[object]) -> None:
+        """Watches those of one value, unless the code may seed one. Some contain others."""
+        if not any(hasattr(generator, name) for generator in generators for name in self._seeders):
+            self._states.update((id(generator), (generator, pickle.dumps(generator))) for generator in generators)
+
+    def check(self) -> None:
+        """Raises if a call has drawn from one."""
+        advanced = [generator for generator, state in self._states.values() if pickle.dumps(generator) != state]
+        if advanced:
+            self.add(advanced)
+            raise RuntimeError("the call has drawn from a random generator of which each worker has a copy, so numbers would repeat\n"
+                               + SEED_HINT)
 
 
 class Tap(io.RawIOBase):

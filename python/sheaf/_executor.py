@@ -24,7 +24,7 @@ from ._memmaps import SavedArrays, Sharer
 from ._runs import Runs
 from ._scratch import main_classes
 from ._session import Session, unpicklable
-from ._state import Survey, is_own
+from ._state import LargeValues, Survey, is_own
 from ._undone import Copied
 
 P = ParamSpec("P")
@@ -135,6 +135,7 @@ class _Pool:
         self._generators: dict[int | None, object] = {}
         self._copied = Copied()
         self._sharer = Sharer(self._session)
+        self._large = LargeValues(self._session.scratch.write)
         try:
             if setup:
                 self._write_setup(*setup)
@@ -159,7 +160,7 @@ class _Pool:
 
     def _write_setup(self, function: Callable[..., Any], args: tuple[Any, ...]) -> None:
         try:
-            data = _pickle_call(Survey(self._generators, self._sharer.reduce), function, args, {})[0]
+            data = _pickle_call(Survey(self._generators, self._sharer.reduce, self._large), function, args, {})[0]
         except Exception as error:
             raise unpicklable("initializer= with its initargs=", error) from error
         self._session.scratch.write("lib/setup", *data)
@@ -178,7 +179,7 @@ class _Pool:
         name = f"{function}({', '.join([*map(short, args), *(f'{key}={short(value)}' for key, value in kwargs.items())])})"
         data: list[bytes] = []
         try:
-            survey = Survey(self._generators, functools.partial(self._sharer.reduce, saved=saved))
+            survey = Survey(self._generators, functools.partial(self._sharer.reduce, saved=saved), self._large)
             pickled, state = _pickle_call(survey, fn, args, kwargs)
             if not self._closed and not self._copied.add(survey, state):
                 return None

@@ -1,11 +1,13 @@
 """sheaf.map."""
 
+import atexit
 import contextlib
+import os
 import pickle
 import sys
 import threading
-import weakref
-from collections import OrderedDict
+import traceback
+from collections import OrderedDict, deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
@@ -16,7 +18,7 @@ from ._items import Items, Locator, Paths, URLs, Values
 from ._memmaps import Sharer
 from ._session import Event, Session, load_error, unloadable, unpicklable
 from ._show import show
-from ._state import Survey
+from ._state import LargeValues, Survey
 from ._worker import Record
 
 if TYPE_CHECKING:
@@ -26,7 +28,8 @@ R = TypeVar("R")
 
 # The end of an item's prints that `resume` keeps.
 _MAX_KEPT_LOG_BYTES = 1 << 20
-_UNUSED = "warning: nothing has iterated over a sheaf.map, so its run is cancelled\nto wait for all calls, write list(sheaf.map(...))\n"
+# The maps over which nothing has iterated yet, each with the ID of its process.
+_unstarted: dict[object, tuple[int, Generator[Any, None, None]]] = {}
 
 
 @overload
@@ -51,7 +54,7 @@ def map(function: Callable[..., R], items: Iterable[Any], /, *more: Iterable[Any
 def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: bool = True, errors: str = "raise",
         batch_size: int | None = None, resume: str | None = None, progress: bool | None = None,
         **options: Any) -> Generator[Any, None, None]:
-    """Calls a function on each item, and yields the results. Closing or dropping the iterator cancels the run.
+    """Calls a function on each item, and yields the results. Closing the iterator, or dropping it after a result, cancels the run.
 
     function:   takes one item. A class whose instances are callable is instantiated once for each worker.
     items:      picklable values, which are read first, or `sheaf.files(...)`.
@@ -88,6 +91,8 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
     if options.get("quiet"):
         progress = False
 
+    key = object()
+
     def run() -> Generator[Any, None, None]:
         with contextlib.closing(_Run(Session(options), errors == "return")) as run:
             run.prepare(function, zip(items, *more) if more else items, bool(more), resume, options)
@@ -95,13 +100,39 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
             try:
                 yield None
             finally:
-                unused.detach()
+                _unstarted.pop(key, None)
             yield from run.results(ordered)
 
     results = run()
     next(results)  # from here on, closing it cleans up
-    unused = weakref.finalize(results, show, "stderr", _UNUSED)  # it is called before a dropped generator is closed
+    _unstarted[key] = os.getpid(), results
+    atexit.unregister(_finish_unstarted)
+    atexit.register(_finish_unstarted)  # it must precede the end of the sessions, and the last function to register runs first
     return results
+
+
+def _finish_unstarted() -> None:
+    """Waits for the maps that the script has started for their effects, unless it is ending with an exception."""
+    if hasattr(sys, "last_value") and not hasattr(sys, "ps1"):
+        return
+    has_failed = False
+    for pid, results in list(_unstarted.values()):
+        try:
+            deque(results if pid == os.getpid() else (), maxlen=0)
+        except BaseException as error:
+            traceback.print_exception(error)
+            has_failed = True
+    if has_failed:
+        _end_with_failure()
+
+
+def _end_with_failure() -> None:
+    """Python ignores what an exit function raises. So the C library gives the exit code, once Python has closed the script's files."""
+    import ctypes
+    if os.name != "posix":
+        os._exit(1)
+    libc = ctypes.CDLL(None)
+    libc["__cxa_atexit"](libc["_exit"], ctypes.c_void_p(1), None)
 
 
 class _Run:
@@ -116,7 +147,7 @@ class _Run:
         self.ended: OrderedDict[int, tuple[range, Event]] = OrderedDict()  # by first position, until they are yielded
         self.error = ""
         self.sharer = Sharer(session)
-        self.survey = Survey(share=self.sharer.reduce)
+        self.survey = Survey(share=self.sharer.reduce, large=LargeValues(session.scratch.write))
         self.resumer: "Resumer | None" = None
         self.bar: Any = None
 
@@ -127,7 +158,7 @@ class _Run:
         except Exception as error:
             raise unpicklable(f"the function {short(function)}", error)
         values = None if isinstance(items, Files) else Values(session, items, self.survey, resume is not None)
-        session.scratch.write("lib/function", pickle.dumps(self.survey.state()) + pickled)
+        state = self.survey.state()
         if values is not None:
             self.items = values
             session.start(Values.kind, resume is not None, spread)
@@ -137,17 +168,20 @@ class _Run:
         elif isinstance(items, Files):
             self.items = URLs(session, items.patterns)
             session.start(URLs.kind, resume is not None)
+        seeders = None if self.items.count == 1 else self.survey.seeders
+        session.scratch.write("lib/function", pickle.dumps((state, seeders, self.survey.has_generators)), pickled)
         self.items.pending = range(sys.maxsize if self.items.count is None else self.items.count)
         if resume is not None:
             identity = [resume, self.items.kind, repr(items) if self.items.count is None else "", getattr(function, "__qualname__", "")]
             self.resume(function, identity + ["spread"] * spread, options)
 
     def resume(self, function: Any, identity: list[str], options: dict[str, Any]) -> None:
-        from ._resume import Resumer, code_parts, usable_parts
+        from ._resume import Resumer, code_parts, part_name, usable_parts
         self.survey.sent.resumes = True
         parts = code_parts(function, self.survey, self.sharer.written, options)
         self.resumer = Resumer(self.session, self.items, identity, parts, usable_parts(self.survey, options),
                                bool(options.get("accept")))
+        self.session.used.update(part_name(*piece) for piece in self.survey.large)
         if self.items.count is not None:
             self.items.pending = self.resumer.pending
         self.session.on_ended = self.keep

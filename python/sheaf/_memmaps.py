@@ -11,8 +11,6 @@ import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from ._show import warn
-
 if TYPE_CHECKING:
     from ._session import Session
 
@@ -59,6 +57,14 @@ def _by_own_file(array: Any, root: Any) -> Any:
     offset = root.offset + array.ctypes.data - root.ctypes.data
     mode = "r+" if array.flags.writeable else "r"
     return _by_file(type(array), os.fspath(root.filename), mode, array.shape, array.dtype, offset, array.strides)
+
+
+def _read_only() -> Any:
+    def read_only(array: Any) -> Any:  # it travels by value
+        array.flags.writeable = False
+        return array
+
+    return read_only
 
 
 def _remove(remove: Callable[[str], None], path: str, owner: int) -> None:
@@ -144,6 +150,4 @@ class Sharer:
         if has_file and self._session.local:  # machines would overwrite each other's pages, even on a shared file system
             self.written.add(os.fspath(root.filename))
             return _by_own_file(value, root)
-        warn(f"workers get a copy of the numpy.memmap of {root.filename or 'a file without a name'}, so what they write to it is lost\n"
-             'return the values; if they only read it, open it with mode="r"')
-        return None
+        return _read_only(), (sys.modules["numpy"].array(value),)  # what calls wrote to a copy would be lost

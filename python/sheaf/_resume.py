@@ -26,12 +26,16 @@ _NO_RESULT, _RESULT, _EARLIER_RESULT, _EARLIER_EDIT, _HELD_RESULT = range(5)
 _NAMES_PER_REQUEST = 10_000
 
 
+def part_name(path: str, name: str) -> str:
+    return f"{path.replace(':', '.')}.{name}"
+
+
 def code_parts(function: Any, survey: Survey, memmaps: Iterable[str], options: dict[str, Any]) -> dict[str, bytes]:
     """Returns digests of the values that all calls depend on, by their names for the user. That of the function is empty."""
     env = options.get("env") or []
     named = [] if isinstance(env, dict) else [os.environ.get(name) for name in ([env] if isinstance(env, str) else env)]
-    parts = {f"{path.replace(':', '.')}.{name}": identify(value) for (path, name), value in (survey.values | survey.expected).items()}
-    parts |= {"$" + name: identify(value) for name, value in _variables.changed(options).items() if not _variables.is_credential(name)}
+    parts = {part_name(*piece): identify(value) for piece, value in (survey.values | survey.expected).items()}
+    parts |= {"$" + name: identify(value) for name, value in _variables.changed(options).items()}
     parts["$TZ"] = identify(os.environ.get("TZ"))  # the C library reads it for datetime
     parts |= {path: stamps(path) for path in memmaps}  # a new file lacks what finished calls have written
     parts |= {"env": digest(ascii([env, named]).encode()), "": identify(function)}
@@ -39,8 +43,9 @@ def code_parts(function: Any, survey: Survey, memmaps: Iterable[str], options: d
 
 
 def usable_parts(survey: Survey, options: dict[str, Any]) -> dict[str, bytes]:
-    """Returns digests of what counts only if a worker uses it: the settings of each package, and the environment variables."""
+    """Returns digests of what counts only if a worker uses it: the settings of each package, large values and environment variables."""
     parts = {package: identify(sorted(values.items())) for package, values in survey.settings.items()}
+    parts |= {part_name(*piece): identify(value) for piece, value in survey.large.items()}
     return parts | {"$" + name: digest(os.fsencode(value)) for name, value in _variables.compared(options).items()}
 
 

@@ -48,6 +48,8 @@ class Session:
         self.local = self._on == "local"
         shared = bool(options.get("shared_fs")) or self._on.startswith("slurm")
         self.in_place = self.local or shared
+        self._inherits_variables = (self.local or self._on.startswith("slurm")) and not options.get("image")
+        self._left_behind: dict[str, bool] = {}
         self.events: "queue.SimpleQueue[Event]" = queue.SimpleQueue()
         self.on_ended: Callable[[Event], None] | None = None  # gets those events at once, in another thread
         self.slots, self.resumes = 1, False
@@ -86,9 +88,10 @@ class Session:
             _agent.check_keywords(event["error"], options)
             self.fail(event)
         self.slots = event.get("slots", 1)
+        self._left_behind = {} if self._inherits_variables else _variables.left_behind(options)
         self.scratch.write_task(kind=kind, resume=resume, cwd=os.getcwd(), spread=spread, variables=_variables.changed(options),
                                 retries=int(options.get("retries") or 0), has_timeout=bool(options.get("timeout")),
-                                has_channels=has_channels,
+                                has_channels=has_channels, left_behind=self._left_behind,
                                 interval=self.slots / self._calls_per_second if self._calls_per_second else 0)
         with self._stderr_lock:
             show("stderr", "".join(self._held or []))
@@ -183,13 +186,9 @@ class Session:
                     self._note_use(*pickle.loads(record.payload))
 
     def _note_use(self, packages: list[str], variables: dict[str, bool]) -> None:
-        """Warns of inherited variables that calls have missed. They may be secret, so they are not sent unasked."""
+        """Warns of the variables that libraries have missed. They may be secret, so they are not sent unasked."""
         self.used.update(packages, ("$" + name for name in variables))
-        inherits_variables = self.local or self._on.startswith("slurm")
-        if inherits_variables and not self._options.get("image"):
-            return
-        absent = [name for name, missing in variables.items() if missing and not _variables.is_of_login(name)]
-        missed = [name for name in _variables.left_behind(absent, self._options) if name not in self._warnings]
+        missed = sorted(name for name, missing in variables.items() if missing and name in self._left_behind and name not in self._warnings)
         if missed:
             self._warnings.update(missed)
             show("stderr", f"warning: workers do not get these environment variables: {', '.join(missed)}; send them with env={missed}\n")
@@ -230,7 +229,7 @@ class Session:
         """Returns the exception for a partition that has failed."""
         text = re.sub(f'"{re.escape(self.scratch.name)}/items/([^"]+)"', lambda match: match[1].replace("-", " "), ended["error"])
         error = _CRASHES.get(ended["failure"], CrashError)(f"{name}: {_agent.keywords(text)}")
-        if "<<still-open>>" in text:
+        if "<<still-open>>" in text or "did not travel" in text:
             error = SheafError(f"{name}: {_agent.advice(text)}")
         elif ended.get("code") == "conflict":
             error = SheafError(f"{name}: {_agent.advice(text)}\n{_CONFLICT_HINT}")

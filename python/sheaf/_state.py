@@ -4,9 +4,11 @@ import contextlib
 import enum
 import functools
 import glob
+import hashlib
 import importlib.util
 import inspect
 import io
+import operator
 import os
 import pickle
 import re
@@ -20,13 +22,12 @@ from ._installed import is_installed
 from ._objects import path_of
 from ._show import warn
 from ._source import nested_code, source, used_whole, uses
-from ._worker import ASSIGN, CACHED, COMPARE, OUTLINE, SCRIPT, SETTINGS
+from ._worker import ASSIGN, CACHED, COMPARE, GENERATORS, LARGE, OUTLINE, SCRIPT, SETTINGS
 
-# A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
+# A larger variable is most likely a model or a table that the import loads, so it travels in a file that workers read only if they must.
 _MAX_VARIABLE_BYTES = 4 << 20
-_GENERATORS = {"Random", "Generator", "RandomState", "BitGenerator"}  # of random and numpy.random
 _MAX_GENERATORS = 10_000  # that are kept to find those that items share
-_SEED_HINT = "pass another seed with each item, and create the generator from it in the function"
+_SEEDERS = {"seed", "setstate", "set_state"}
 _IMPORTERS = {"import_module", "__import__", "resolve_name", "exec_module", "run_module", "run_path"}
 _ARGV_READERS = {"argv", "parse_args", "parse_known_args", "parse_intermixed_args", "docopt"}
 _KERNEL_FILE = re.compile(r"kernel.*\.json$")  # Jupyter's argument
@@ -75,10 +76,32 @@ class _LimitedFile(io.BytesIO):
         return super().write(data)
 
 
+class LargeValues:
+    """Keeps the pickles of large variables in files. An Executor would otherwise pickle them for each call."""
+
+    def __init__(self, write: Callable[[str, bytes], object]) -> None:
+        self._write = write  # of the session's scratch
+        self._known: dict[tuple[str, str], tuple[object, int, str]] = {}  # the value, its length and its digest
+
+    def add(self, piece: tuple[str, str], value: Any, dump: Callable[[], bytes]) -> str:
+        """Returns the digest that names the file. A variable is pickled again if it has another value or length."""
+        length = operator.length_hint(value)
+        known = self._known.get(piece)
+        if not known or known[0] is not value or known[1] != length:
+            data = dump()
+            known = self._known[piece] = value, length, hashlib.sha256(data).hexdigest()
+            self._write("lib/" + known[2], data)
+        return known[2]
+
+
 class Survey:
     """Pickles values, and follows their code into the user's modules."""
 
-    def __init__(self, earlier: dict[int | None, object] | None = None, share: Callable[[Any], Any] | None = None) -> None:
+    def __init__(self, earlier: dict[int | None, object] | None = None, share: Callable[[Any], Any] | None = None,
+                 large: LargeValues | None = None) -> None:
+        self._large = large
+        self.large: dict[tuple[str, str], object] = {}  # the state that travels in files
+        self.has_generators = False  # the function has some, of which each worker gets a copy
         self._share = share  # returns the reductions of arrays that travel by their files
         self.sent = _worker.returns.Sent()
         self._earlier = {} if earlier is None else earlier  # the random generators of earlier items, by ID
@@ -137,7 +160,9 @@ class Survey:
 
     def dump_function(self, function: object) -> bytes:
         try:
-            return self._dump_intact(function, io.BytesIO)
+            data = self._dump_intact(function, io.BytesIO)
+            self.has_generators = bool(self._generators)
+            return data
         except Exception as error:
             script = vars(sys.modules["__main__"])
             for name in sorted(self.names.intersection(script), key=lambda name: (callable(script[name]), name)):
@@ -154,7 +179,8 @@ class Survey:
         if self._generators and None not in self._earlier:
             if shared := [generator for generator in self._generators if id(generator) in self._earlier]:
                 self._earlier[None] = None  # one warning is enough
-                warn(f"several items or calls have {_describe(shared[0], item)}, whose copies all yield the same numbers\n{_SEED_HINT}")
+                warn(f"several items or calls have {_describe(shared[0], item)}, whose copies all yield the same numbers\n"
+                     + _worker.calls.SEED_HINT)
             if len(self._earlier) < _MAX_GENERATORS:
                 self._earlier.update((id(generator), generator) for generator in self._generators)
         return data
@@ -191,6 +217,11 @@ class Survey:
                     found[path, SETTINGS] = ASSIGN, _dump_settings(settings)
             except Exception as error:  # another version may keep them elsewhere
                 warn(f"workers do not get the settings of {path}: {error!r}\nmake them in the function")
+
+    @property
+    def seeders(self) -> list[str]:
+        """The methods by which the code may give a generator a state of its own for each call."""
+        return sorted(self.names & _SEEDERS)
 
     def local_classes(self) -> list[type]:
         """Returns the classes that it has met and that workers cannot import."""
@@ -292,18 +323,19 @@ class Survey:
                 self.expected[path, name] = outline = _worker.outline(value, 0)
                 return OUTLINE, _worker.dumps(outline) if type(method) is _worker.FUNCTION else b""
         try:
-            data = self._dump_intact(value, _LimitedFile)
-        except _TooLarge:
-            if name == CACHED or (path, name) in self._assigned:  # each worker loads its own
-                return action, b""
-            warn(f"{path.replace(':', '.')}.{name} has more than {_MAX_VARIABLE_BYTES >> 20} MiB, so workers use the value that "
-                 "their import gives it\nif you have changed it, pass it with functools.partial")
-            return action, b""
+            try:
+                data = self._dump_intact(value, _LimitedFile)
+            except _TooLarge:
+                if name == CACHED or (path, name) in self._assigned or not self._large:  # each worker loads its own
+                    return action, b""
+                digest = self._large.add((path, name), value, lambda: self._dump_intact(value, io.BytesIO))
+                self.large[path, name] = value
+                return LARGE, pickle.dumps((action, digest))
         except Exception:  # such as a lock or a connection. A private one is most likely created at its first use.
             private = name[0] == "_" and action == ASSIGN and not _objects.is_contextual(value)
             return OUTLINE, b"" if private else _worker.dumps(_worker.outline(value))
-        if self._generators:  # each worker creates its own
-            return action, b""
+        if self._generators:  # each worker creates its own, which is a copy if it has the same seed
+            return GENERATORS, pickle.dumps([_worker.dumps(generator) for generator in self._generators])
         if name == CACHED:  # any trial call fills a cache, so `resume` must not compare it
             return action, data
         if action == ASSIGN or name == "__subclasses__":
@@ -329,8 +361,8 @@ class Survey:
             self._visit(function)
             if type(function) is _worker.FUNCTION and (function.__module__ == "__main__" or is_own(_module_of(function))):
                 self.owners[_objects.cache_path(value)] = value
-        elif str(kind.__module__).startswith(("random", "numpy.random")) and not _objects.global_generator(value):
-            if any(base.__name__ in _GENERATORS for base in kind.__mro__):
+        elif _worker.calls.is_generator(value):
+            if not _objects.global_generator(value):
                 self._generators.append(value)
         elif str(kind.__module__).startswith("tqdm.") and any(base.__name__ == "tqdm" for base in kind.__mro__) and "fp" in vars(value):
             raise pickle.PicklingError("workers cannot update a progress bar\nupdate it in the loop over the results, or use progress=True")

@@ -29,7 +29,7 @@ class Copied:
     def _add_variables(self, survey: Survey, state: _worker.State) -> bool:
         # All count, also those that this call does not name: its pickles may refer to them.
         fits = all(_overwrites(_objects.space(owner).get(name, _GONE), old) for (_, name), (owner, old) in self._variables.items())
-        sent = {(path, name) for path, name, action, _ in state if action == _worker.ASSIGN} & survey.pieces
+        sent = {(path, name) for path, name, action, _ in state if action in (_worker.ASSIGN, _worker.LARGE)} & survey.pieces
         fits &= self._variables.keys().isdisjoint(survey.pieces - sent)
         for path, name in sent:
             if (owner := survey.owners.get(path)) is not None and name in _objects.space(owner):

@@ -39,8 +39,12 @@ def _others(names: Iterable[str], options: Mapping[str, Any]) -> list[str]:
 
 
 def changed(options: Mapping[str, Any]) -> dict[str, str | None]:
-    """Returns the variables that differ from those at the start. A deleted one is None."""
-    return {name: os.environ.get(name) for name in _others({name for name, _ in os.environ.items() ^ _INHERITED.items()}, options)}
+    """Returns the variables that differ from those at the start. A deleted one is None.
+
+    Credentials are left out. Workers on this machine inherit them, and others get them only through `env`.
+    """
+    names = _others({name for name, _ in os.environ.items() ^ _INHERITED.items()}, options)
+    return {name: os.environ.get(name) for name in names if not is_credential(name)}
 
 
 def compared(options: Mapping[str, Any]) -> dict[str, str]:
@@ -65,7 +69,8 @@ def hash_seed(options: Mapping[str, Any]) -> list[str]:
     return [f"-env={name}={os.environ.get(name) or 0}" for name in _others(["PYTHONHASHSEED"], options)]
 
 
-def left_behind(names: Iterable[str], options: Mapping[str, Any]) -> list[str]:
-    """Returns those of the names that are variables here, but not on other machines."""
-    return [name for name in _others(names, options)
-            if name in _INHERITED and os.environ.get(name) == _INHERITED[name] and not _ALWAYS_SENT.fullmatch(name)]
+def left_behind(options: Mapping[str, Any]) -> dict[str, bool]:
+    """Returns the variables that other machines do not get, with whether each is a credential that this process has set."""
+    sent = changed(options)
+    return {name: os.environ[name] != _INHERITED.get(name) for name in _others(os.environ, options)
+            if name not in sent and not _ALWAYS_SENT.fullmatch(name) and not is_of_login(name)}

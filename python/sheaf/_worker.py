@@ -9,10 +9,12 @@ A batch is a file of pickles, each after its length. Each attempt at a partition
 from __future__ import annotations
 
 import collections
+import contextlib
 import enum
 import faulthandler
 import functools
 import gc
+import hashlib
 import importlib
 import importlib.machinery
 import io
@@ -40,10 +42,12 @@ FATAL = 2  # likewise, but no item can run
 SKIPPED = 3  # the caller has the record with this key
 USED = 4  # of no item: the pickle of the packages and the environment variables that the worker has used so far
 
-# What a worker does with a piece of the caller's state, if its own differs. It warns about whatever it cannot assign.
+# What a worker does with a piece of the caller's state, if its own differs. It raises for whatever it cannot assign.
 ASSIGN = 0
 COMPARE = 1
 OUTLINE = 2  # compare only outlines
+LARGE = 3  # the pickle has one of the above, and the digest that names the file with the value
+GENERATORS = 4  # it has the pickles of the random generators in the value, which is left to the import
 State = List[Tuple[str, str, int, bytes]]  # the owner, the name, one of those, and the pickle
 SETTINGS = "settings()"  # the name of the state of some modules that are not the user's
 SCRIPT = "script()"  # of what the user's code does to packages
@@ -332,6 +336,7 @@ class Worker:
         self.item: object = None  # of the present call
         self.looked_up: dict[str, bool] = {}  # the environment variables, with whether each was missing
         self.used = 0, b""  # the number of modules and variables, and the payload of USED
+        self.generators: Any = None  # unless they may be copies
         self.workspace = None if self.task["in_place"] else copies.Workspace()
         try:
             self.function = self.load()
@@ -352,8 +357,8 @@ class Worker:
             else:
                 os.environ[name] = value
         pickler()  # while the copy of cloudpickle comes first
-        if self.task["resume"] or not self.task["in_place"]:
-            calls.watch_variables(self.looked_up)
+        if self.task["resume"] or self.task["left_behind"]:
+            calls.watch_variables(self.looked_up, self.task["left_behind"])
         sys.path[:1] = [os.path.abspath(entry) for entry in self.task["path"]]
         sys.argv[:] = self.task["argv"]
         if self.task["authkey"]:  # for the proxies of the caller's managers
@@ -367,8 +372,14 @@ class Worker:
             with open(os.path.join(self.lib, "finished"), "rb") as file:
                 self.finished = set(read_pickles(file))
         with open(os.path.join(self.lib, "function"), "rb") as file:
-            function = self.load_with(pickle.load(file), lambda: pickle.load(file))
-        return function() if makes_callables(function) else function
+            state, seeders, has_generators = pickle.load(file)
+            self.generators = None if seeders is None else calls.Generators(seeders)
+            function = self.load_with(state, lambda: pickle.load(file))
+        found = find_generators(function) if self.generators and has_generators else []
+        function = function() if makes_callables(function) else function
+        if found:
+            self.generators.add(found)
+        return function
 
     def load_with(self, state: State, load: Callable[[], Any]) -> Any:
         """Settings come after the imports, as in most scripts: those may fail if warnings are errors."""
@@ -399,19 +410,40 @@ class Worker:
             except Exception:  # the call will fail if it does need the module
                 continue
             try:
-                if (path, name) not in self.assigned or action in (COMPARE, OUTLINE):
-                    if self.has(owner, name, action, data):  # it may be compared by identity
-                        continue
-                    if action in (COMPARE, OUTLINE):
-                        raise ValueError("it cannot be sent")
-                    if not self.task["local"] and name in objects.space(owner) and objects.is_computed(owner, name):
-                        raise ValueError("it is not sent, since it may depend on the machine")
-                write(owner, name, pickle.loads(data))
-                self.assigned.add((path, name))
+                if action == GENERATORS:
+                    self.watch_generators(read(owner, name), pickle.loads(data))
+                elif not self.assign_piece(owner, path, name, action, data):
+                    variable = name, data, id(objects.space(owner).get(name, owner))
+                    if warned.setdefault(variable, path) == path:
+                        warn_of_state(f"{path}.{name}", "it is not sent, since it may depend on the machine")
             except Exception as error:
-                variable = name, data, id(objects.space(owner).get(name, owner))
-                if warned.setdefault(variable, path) == path:
-                    warn_of_state(f"{path}.{name}", error)
+                del self.variables[path, name]  # the next call of an Executor fails too
+                raise RuntimeError(describe_state(f"{path}.{name}", error)) from None
+
+    def assign_piece(self, owner: Any, path: str, name: str, action: int, data: bytes) -> bool:
+        """Returns False if it leaves a value that the import has computed on this other machine."""
+        is_compared = (path, name) not in self.assigned
+        if action == LARGE:
+            action, digest = pickle.loads(data)
+            if is_compared and has_digest(read(owner, name), digest):
+                return True
+            with open(os.path.join(self.lib, digest), "rb") as file:
+                data = file.read()
+        if is_compared or action in (COMPARE, OUTLINE):
+            if self.has(owner, name, action, data):  # it may be compared by identity
+                return True
+            if action in (COMPARE, OUTLINE):
+                raise ValueError("it cannot be sent")
+            if not self.task["local"] and name in objects.space(owner) and objects.is_computed(owner, name):
+                return False
+        write(owner, name, pickle.loads(data))
+        self.assigned.add((path, name))
+        return True
+
+    def watch_generators(self, value: object, theirs: list[bytes]) -> None:
+        """Watches the generators of an import that are in the state of the caller's."""
+        if self.generators:
+            self.generators.add([generator for generator in find_generators(value) if dumps(generator) in theirs])
 
     def expect(self, path: str, action: int, data: bytes) -> None:
         """Notes the caller's results of a cached function. That may have no name here, like the functions of the script."""
@@ -500,6 +532,8 @@ class Worker:
                 function, args = function(value), ()
             self.pacer.wait()  # after loading, which may import modules
             value = function(*args)
+            if self.generators:
+                self.generators.check()
         except BaseException as error:
             if os.getpid() != self.pid:  # a child of os.fork must not go on with the batch
                 if isinstance(error, SystemExit) and (error.code is None or isinstance(error.code, int)):
@@ -582,9 +616,29 @@ class Worker:
         return 1 if agent_retries and record.status == RAISED and has_attempts_left else 0
 
 
-def warn_of_state(path: str, reason: object) -> None:
+def find_generators(value: object) -> list[object]:
+    """Returns the random generators within a value, other than those of the whole process."""
+    parts: list[object] = []
+    with contextlib.suppress(Exception):  # a part cannot be pickled
+        pickler()(types.SimpleNamespace(write=id), parts.append).dump(value)
+    return [part for part in parts if calls.is_generator(part) and not objects.global_generator(part)]
+
+
+def has_digest(value: object, digest: str) -> bool:
+    """Reports whether the pickle of a value has a digest, without holding that pickle."""
+    sha = hashlib.sha256()
+    with contextlib.suppress(Exception):
+        pickler()(types.SimpleNamespace(write=sha.update)).dump(value)
+    return sha.hexdigest() == digest
+
+
+def describe_state(path: str, reason: object) -> str:
     label = path.removeprefix("__main__:").replace(":", ".", 1).replace(".register.__self__.dispatcher", "")
-    sys.stderr.write(f"warning: {label} does not have the caller's value, but that of a new import: {reason}\n{STATE_HINT}\n")
+    return f"{label} does not have the caller's value, but that of a new import: {reason}\n{STATE_HINT}"
+
+
+def warn_of_state(path: str, reason: object) -> None:
+    sys.stderr.write(f"warning: {describe_state(path, reason)}\n")
 
 
 def portable(value: object, roots: list[tuple[str, str]]) -> bytes:

@@ -1,0 +1,78 @@
+"""What would give a wrong result without a word raises instead."""
+
+import copy
+import os
+import random
+import subprocess
+import sys
+
+import numpy as np
+import pytest
+import sheaf
+from conftest import run_script, write
+
+REMOTE = {"on": "ssh:local", "interpreter": sys.executable}
+
+
+@pytest.mark.parametrize("create", [random.Random, np.random.default_rng])
+def test_a_copied_generator_must_not_advance(create):
+    rng = create(1)
+    with pytest.raises(RuntimeError, match="random generator"):
+        list(sheaf.map(lambda i: rng.random(), range(4)))
+    first = create(1).random()
+    assert list(sheaf.map(lambda i: copy.deepcopy(rng).random(), range(2))) == [first] * 2
+    assert list(sheaf.map(lambda i: rng.random(), [0])) == [first]
+
+
+def test_a_generator_that_each_call_seeds():
+    rng = random.Random()
+    assert list(sheaf.map(lambda i: rng.seed(i) or rng.random(), range(2))) == [random.Random(i).random() for i in range(2)]
+
+
+def test_the_generators_of_a_module():
+    write("draws.py", "import random\nA, B = random.Random(1), random.Random()\ndef a(i): return A.random()\ndef b(i): return B.random()")
+    assert run_script("""
+import draws, sheaf
+print(len(set(sheaf.map(draws.b, range(4)))), *{type(r.error).__name__ for r in sheaf.map(draws.a, range(4), errors="return")})
+""") == "4 RuntimeError\n"
+
+
+def test_large_values():
+    write("lookup.py", "TABLE = {}\nMODEL = bytes(5 << 20)\ndef get(i): return TABLE.get(i, '')[:1], len(MODEL) >> 20")
+    assert run_script("""
+import lookup, sheaf
+for letter in "ab":
+    lookup.TABLE = {1: letter * (5 << 20)}
+    with sheaf.Executor() as pool:
+        print(*sheaf.map(lookup.get, [1], resume="v1", quiet=True), pool.submit(lookup.get, 1).result())
+""") == "('a', 5) ('a', 5)\n('b', 5) ('b', 5)\n"
+
+
+def test_credentials_need_env(monkeypatch):
+    monkeypatch.setenv("DB_PASSWORD", "made-up")
+    assert list(sheaf.map(lambda i: "made-up" in subprocess.getoutput("env"), [1], **REMOTE)) == [False]
+    with pytest.raises(RuntimeError, match=r'env=\["DB_PASSWORD"\]'):
+        list(sheaf.map(lambda i: os.getenv("DB_PASSWORD"), [1], **REMOTE))
+    assert list(sheaf.map(lambda i: os.getenv("DB_PASSWORD"), [1], env=["DB_PASSWORD"], **REMOTE)) == ["made-up"]
+    assert list(sheaf.map(lambda i: os.getenv("DB_PASSWORD"), [1])) == ["made-up"]
+
+
+def test_a_map_that_nothing_iterates_over_finishes():
+    run_script("import sheaf, time\nsheaf.map(lambda i: time.sleep(0.3) or open(f'{i}.txt', 'w').close(), range(2))")
+    assert os.path.exists("0.txt") and os.path.exists("1.txt")
+    failed = subprocess.run([sys.executable, "-c", "import sheaf\nsheaf.map(lambda i: 1 / i, [0])"], capture_output=True, text=True)
+    assert failed.returncode == 1 and "ZeroDivisionError" in failed.stderr
+
+
+def test_a_remote_memmap_is_read_only():
+    array = np.memmap("array", "u1", "w+", shape=2)
+    assert list(sheaf.map(lambda i: int(array[i]), [0], **REMOTE)) == [0]
+    with pytest.raises(ValueError, match="read-only"):
+        list(sheaf.map(lambda i: array.fill(1), [0], **REMOTE))
+
+
+def test_a_script_that_a_call_starts_names_a_variable():
+    write("model.sh", "echo $MODEL")
+    script = "import sheaf, subprocess\nprint(*sheaf.map(lambda i: subprocess.getoutput('sh model.sh'), [1], resume='v1', quiet=True))"
+    for model in "small", "large":
+        assert subprocess.check_output([sys.executable, "-c", script], env={**os.environ, "MODEL": model}, text=True) == model + "\n"
