@@ -115,6 +115,7 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^job inspect -json `,                    // the default format
 	`^job retry -failed `,                    // the default selection
 	`^job run -unordered -local ([^-]|-- )`,  // all partitions have ended
+	`^run -header 1 .*-rows t.csv `,          // its header is evident
 	`^job run -no-header -detach -rows - `,   // lines have no header
 	`^partition list -sort `,                 // the order may be that of the numbers
 	`^job (logs -f|status -watch) `,          // the run has ended

@@ -279,6 +279,8 @@ var fieldDecisions = map[string]decision{
 	"Start.Tracing.Copy":        {poolKey: notInPoolKey},
 	"Start.Tracing.Reuse":       {poolKey: notInPoolKey},
 	"Start.Tracing.Path":        {poolKey: notInPoolKey},
+	"Start.Tracing.System":      {poolKey: notInPoolKey},
+	"Start.Tracing.Connections": {poolKey: notInPoolKey},
 	"Start.CpuMhz":              {poolKey: inPoolKey},
 	"Start.MemoryBytes":         {poolKey: inPoolKey},
 	"Start.DiskBytes":           {poolKey: notInPoolKey},

@@ -186,7 +186,10 @@ func (s *jobSorter) checkOutput(b jobBlock, dep dependency, producer *sheaf.Job)
 // localDefaults replaces the defaults of a cluster with those of a shell: see [Options.Local].
 func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
 	if !isSet("reuse") && j.Type == sheaf.JobBatch && j.Multiregion == nil {
-		j.Reuse = true
+		if j.Reuse = true; j.Meta == nil {
+			j.Meta = map[string]string{}
+		}
+		j.Meta[sheaf.DefaultReuseMeta] = "true"
 	}
 	if !isSet("retry.attempts") {
 		j.Retry.Attempts = 1

@@ -271,3 +271,7 @@ type Notify struct {
 	KeySecret string   `json:"key_secret,omitempty"` // the secret with the key that signs the body
 	On        []string `json:"on"`                   // events: NotifySucceeded, NotifyFailed, NotifyRecovered, NotifyLate
 }
+
+// DefaultReuseMeta is in the meta of a job that has reuse although it does not state it. The traces of its tasks note a TCP connection,
+// which makes it run again. Agents of 0.9.0 cannot read such traces, so other jobs do not get them.
+const DefaultReuseMeta = "sheaf.default_reuse"

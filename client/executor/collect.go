@@ -37,12 +37,13 @@ type collection struct {
 	files []sheaf.JobFile
 	limit int64 // bytes
 
-	wanted          bool       // its outputs are kept
-	exited          bool       // its task cannot be writing any more
-	keepsFailed     bool       // the job wants the outputs of a failure
-	inWorker        bool       // its task's process is still alive
-	savesCheckpoint bool       // see [savesCheckpoint]
-	hadCheckpoint   bool       // it started with one
+	wanted          bool // its outputs are kept
+	exited          bool // its task cannot be writing any more
+	keepsFailed     bool // the job wants the outputs of a failure
+	inWorker        bool // its task's process is still alive
+	savesCheckpoint bool // see [savesCheckpoint]
+	hadCheckpoint   bool // it started with one
+	hasStdout       bool
 	logWriter       *logWriter // one that has written everything, or nil
 
 	manifest    []byte
@@ -75,6 +76,7 @@ func (c *collector) collect(x *execution.Execution) {
 		inWorker:        x.Worker != nil,
 		savesCheckpoint: t.space != nil && savesCheckpoint(x),
 		hadCheckpoint:   t.restored.attempt > 0,
+		hasStdout:       t.log.hasStdout,
 	}
 	if x.Exited {
 		work.logWriter = t.log.writer

@@ -31,6 +31,8 @@ type taskLog struct {
 	window  drivers.Window // limits the output that is read ahead from a worker
 	writer  *logWriter     // nil unless the execution prints much
 	held    heldOutput
+
+	hasStdout bool // the task has printed something there
 }
 
 // logPiece is a piece of a log.
@@ -79,6 +81,9 @@ func (l *taskLogs) handle(m *driverpb.Log) {
 		return
 	}
 	piece := logPiece{stderr: m.GetStderr(), data: m.GetData()}
+	if !piece.stderr {
+		ensureTask(x).log.hasStdout = true
+	}
 	if process := background.FindNotice(piece.data); piece.stderr && process != "" {
 		ensureTask(x).background = runState(x.Run).secrets.set.Mask(process)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -15,6 +16,11 @@ import (
 func (c *collection) checkResultKept() *collectError {
 	job := c.job
 	switch {
+	case c.wroteInputs && job.Meta[localexec.LacksOutMeta] != "" && slices.ContainsFunc(job.Inputs, isDownloaded):
+		if !c.hasStdout && !c.hasFiles {
+			return &collectError{sheaf.FailOutput, "its only result is beside its input, which is a copy and is discarded: " +
+				"add -o DIR, and write to {out}"}
+		}
 	case isShellCommand(&job.Task) || job.Task.Workspace != nil:
 	case len(job.Outputs) == 0:
 		if c.logWriter != nil && c.logWriter.logs.IsStdoutCut() {

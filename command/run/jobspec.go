@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -19,10 +20,16 @@ func runJobspec(ctx context.Context, env target.Env, req *request.Request, t tar
 	req.WarnIgnoredOnTarget(env.UI, env.Flags)
 	r := &runner.Runner{Env: env, Style: runner.Shell, On: req.On, File: req.Jobspec.File, Uploads: req.OnCopies(), Only: req.Jobspec.Only,
 		Dir: req.Output.Dir, Bucket: req.Output.Bucket, Jobs: req.Tasks.Jobs, Rerun: req.Resume.Rerun, DryRun: req.Output.DryRun,
-		Secrets: req.Jobspec.Secrets, WarnUnsent: func(names []string) { req.WarnUnsent(env.UI, names) }}
+		Secrets: req.Jobspec.Secrets}
 	env.Builder.Image = req.Image.Name
 	if env.Builder.Env, err = req.FlagEnv(); err != nil {
 		return err
+	}
+	for name := range env.Builder.Env {
+		if req.On.Standing && req.Tasks.Forwards(name) && envvar.IsUncompared(name) {
+			return exit.Usagef("-env %s: the cluster would store this credential with the jobs, where others may read it\n"+
+				"store it with `agent secret put`, and give the task a secret block", name)
+		}
 	}
 	if r.Forwarded, err = req.ForwardedEnv(); err != nil {
 		return err

@@ -46,7 +46,7 @@ func openSource(ctx context.Context, ui *output.UI, builder *flagjob.Builder, re
 	f, o := &req.Items, &s.options
 	o.Null, o.GroupBy, o.Uneven = f.Table.Null, f.GroupBy, f.Uneven
 	o.BatchSize, o.MaxBytes = f.BatchSize, int64(f.MaxBytes)
-	o.ListsObjects = req.Resume.SkipsItems() || req.Done.IsSet() || o.OutBucket != nil
+	o.ListsObjects = req.Resume.SkipsItems() || req.Done.IsSet() || o.OutBucket != nil || o.GroupBy != "" && !o.Uneven
 	o.DoneFile = req.Done.File
 	var err error
 	if o.Sweep, err = builder.ParseSweep(f.Sweeps); err != nil {

@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/pieces"
@@ -45,12 +46,16 @@ func (s *itemSource) cut(ctx context.Context, list *items.List, earlierBytes int
 	}
 	s.ui.Warn(set.Warnings...)
 	if name, line, number := set.DoubtfulHeader(); name != "" {
-		s.ui.Warnf("line %d of %q is repeated in each piece: %q\nif it is no header, add -header %d, or else -header %[1]d", number, name,
-			workload.Shorten(line), number-1)
+		return nil, errors.Join(exit.Usagef("cannot tell whether line %d of %q is a header: %q\n"+
+			"if it is, add -header %[1]d to repeat it in each piece; if not, add -header %[4]d", number, name, workload.Shorten(line), number-1),
+			set.Close())
 	}
-	if name := set.TableCutAsLines(); name != "" {
-		s.ui.Warnf("%s looks like a table, but is cut as lines without a header; add -records csv to repeat its first line in each "+
-			"piece, or else -records lines", phrase.Escape(name))
+	const remedy = "add -records csv to repeat its first line in each piece, or else -records lines"
+	if name, hasNames := set.TableCutAsLines(); hasNames {
+		return nil, errors.Join(exit.Usagef("%s begins with the names of columns, which only its first piece would get\n"+remedy,
+			phrase.Escape(name)), set.Close())
+	} else if name != "" {
+		s.ui.Warnf("%s looks like a table, but is cut as lines without a header; "+remedy, phrase.Escape(name))
 	}
 	if list.Len() == 0 {
 		s.ui.Warn("the input is empty, so nothing runs")

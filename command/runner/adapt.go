@@ -36,8 +36,7 @@ func (r *Runner) adapt(jobs []*sheaf.Job) error {
 			return err
 		}
 	}
-	r.addVariables(jobs)
-	return nil
+	return r.addVariables(jobs)
 }
 
 // selectNamespace returns the namespace of all runs, given the first job. It makes further requests go there.

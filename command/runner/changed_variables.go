@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -26,19 +27,30 @@ type variableWatch struct {
 	snapshots map[string]*envvar.Snapshot // by job
 }
 
-// watchVariables reads the snapshots in dir, and records the current environment for the jobs that have none.
+// watchVariables reads the snapshots in dir.
 func watchVariables(ui *output.UI, jobs []*sheaf.Job, dir string) *variableWatch {
 	w := &variableWatch{ui: ui, jobs: jobs, path: filepath.Join(dir, variablesFile), environ: os.Environ()}
-	w.current = envvar.Take(w.environ)
-	w.snapshots = readSnapshots(w.path)
-	var unknown []string
-	for _, job := range jobs {
-		if w.snapshots[job.Name] == nil {
-			unknown = append(unknown, job.Name)
+	w.current, w.snapshots = envvar.Take(w.environ), readSnapshots(w.path)
+	return w
+}
+
+// changed returns the variables that have changed for a job. w may be nil.
+func (w *variableWatch) changed(job *sheaf.Job) []string {
+	if w == nil {
+		return nil
+	}
+	return w.snapshots[job.Name].Changed(w.environ, job.Task.Env)
+}
+
+// noteSubmitted records the current environment for the jobs that have no snapshot, and for those whose runs reuse nothing.
+func (w *variableWatch) noteSubmitted(p *pipeline.Pipeline) {
+	var names []string
+	for _, job := range w.jobs {
+		if w.snapshots[job.Name] == nil || p.Rerun || p.Renewed[job.Name] != "" {
+			names = append(names, job.Name)
 		}
 	}
-	w.record(unknown)
-	return w
+	w.record(names)
 }
 
 // readSnapshots returns an empty map if the file is missing or corrupt.
@@ -61,7 +73,7 @@ func (w *variableWatch) report(runs []sheaf.RunSummary) {
 		job := w.jobs[i]
 		switch {
 		case run.Partitions.Reused > 0 && job.Task.Driver == "exec":
-			changed = append(changed, w.snapshots[job.Name].Changed(w.environ, job.Task.Env)...)
+			changed = append(changed, w.changed(job)...)
 		case run.Partitions.Reused == 0 && run.Status == sheaf.RunSucceeded:
 			renewed = append(renewed, job.Name)
 		}

@@ -9,13 +9,13 @@ import (
 	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // pipelineLayout shows a line for each job, and writes JOB/OUTPUT below -o.
 type pipelineLayout struct {
 	*session
-	variables *variableWatch // nil unless tasks have all variables of the caller
 }
 
 func (l *pipelineLayout) selectJobs(all []*sheaf.Job) ([]*sheaf.Job, error) {
@@ -27,8 +27,10 @@ func (l *pipelineLayout) selectJobs(all []*sheaf.Job) ([]*sheaf.Job, error) {
 }
 
 func (l *pipelineLayout) begin() {
-	if l.hasShell() {
-		l.variables = watchVariables(l.UI, l.pipeline.Jobs, l.state.Path)
+	for _, job := range l.pipeline.Jobs {
+		if reason := l.pipeline.Renewed[job.Name]; reason != "" {
+			l.UI.Notef("%s runs again: %s", job.Name, phrase.Escape(reason))
+		}
 	}
 }
 

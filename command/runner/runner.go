@@ -26,9 +26,8 @@ type Runner struct {
 	File string
 	// Uploads means that inputs and programs on this machine travel to the nodes.
 	Uploads bool
-	// Forwarded has the caller's variables for tasks that do not inherit all. WarnUnsent, if set, gets the others that those read.
-	Forwarded  map[string]string
-	WarnUnsent func(names []string)
+	// Forwarded has the caller's variables for tasks that do not inherit all.
+	Forwarded map[string]string
 
 	// The values of flags.
 	Dir             string         // -o, unless that is a bucket
@@ -107,6 +106,7 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 		case err != nil:
 			return err
 		case r.DryRun:
+			s.findRenewed(ctx)
 			return s.pipeline.Plan(ctx)
 		case r.stores(jobs):
 			return s.store(ctx)

@@ -10,18 +10,21 @@ import (
 	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // session is the runs of one command on an open target.
 type session struct {
 	*Runner
-	pipeline *pipeline.Pipeline
-	layout   layout
-	all      []*sheaf.Job  // of the file
-	state    *statedir.Dir // may be nil
-	conn     target.Connection
+	pipeline  *pipeline.Pipeline
+	layout    layout
+	all       []*sheaf.Job  // of the file
+	state     *statedir.Dir // may be nil
+	conn      target.Connection
+	variables *variableWatch // nil unless tasks have all variables of the caller
 
 	selectedRegion string        // before the jobs have chosen their home
 	waited         time.Duration // for equal runs; it counts towards Timeout
@@ -64,6 +67,14 @@ func (s *session) attach(conn target.Connection) { s.conn, s.pipeline.Client = c
 // keepsRuns reports whether the agent in this process keeps its runs for the next command.
 func (s *session) keepsRuns() bool { return s.state != nil && !s.On.Standing }
 
+// findRenewed finds the jobs that reuse nothing, although their files may be the same.
+func (s *session) findRenewed(ctx context.Context) {
+	if s.hasShell() && s.state != nil {
+		s.variables = watchVariables(s.UI, s.pipeline.Jobs, s.state.Path)
+	}
+	s.pipeline.FindRenewed(ctx, deps.NewOwnFiles(runpath.NewScope(nil)), s.variables.changed)
+}
+
 // execute submits the jobs, and follows their runs.
 func (s *session) execute(ctx context.Context) error {
 	s.started, s.unwrittenFile = time.Now(), s.unwrittenName()
@@ -71,6 +82,7 @@ func (s *session) execute(ctx context.Context) error {
 		return err
 	}
 	run := func(ctx context.Context) error {
+		s.findRenewed(ctx)
 		s.layout.begin()
 		if err := s.submit(ctx); err != nil {
 			return err
@@ -94,6 +106,9 @@ func (s *session) submit(ctx context.Context) error {
 	err := p.Submit(ctx, s.conn.Submit)
 	if err == nil {
 		s.conn.SetLast(p.Runs[len(p.Runs)-1])
+	}
+	if err == nil && s.variables != nil {
+		s.variables.noteSubmitted(p)
 	}
 	return err
 }

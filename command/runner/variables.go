@@ -19,24 +19,23 @@ import (
 )
 
 // addVariables gives the tasks of the jobs what the style and the target add to their own variables.
-func (r *Runner) addVariables(jobs []*sheaf.Job) {
-	var unsent []string
+func (r *Runner) addVariables(jobs []*sheaf.Job) error {
 	for _, job := range jobs {
 		if r.Style.InheritsVariables {
-			unsent = append(unsent, r.inheritVariables(job)...)
+			if err := r.inheritVariables(job); err != nil {
+				return err
+			}
 		} else if r.On.Inherits {
 			flagjob.InheritPath(job)
 		}
 		r.On.AddPath(job)
 	}
-	if len(unsent) > 0 && r.WarnUnsent != nil {
-		r.WarnUnsent(unsent)
-	}
+	return nil
 }
 
 // inheritVariables gives the tasks the variables of -env. Where they cannot have all of the caller's, exec tasks also get the forwarded
-// ones and the functions that they call. It returns the others that they read.
-func (r *Runner) inheritVariables(job *sheaf.Job) (unsent []string) {
+// ones and the functions that they call. It returns an error if they read others.
+func (r *Runner) inheritVariables(job *sheaf.Job) error {
 	if r.On.Local && job.Task.Setup != nil {
 		job.Task.Setup = withSetupEnv(&job.Task, inheritedBySetup(r.Builder.Env))
 	}
@@ -46,10 +45,31 @@ func (r *Runner) inheritVariables(job *sheaf.Job) (unsent []string) {
 			command := fmt.Sprint(task.Config)
 			flagjob.AddTaskEnv(task, shellscript.ExportedFunctions([]string{command}))
 			flagjob.AddTaskEnv(task, r.Forwarded)
-			unsent = append(unsent, flagjob.UnsentVariables(command, task.Env)...)
+			err := flagjob.CheckVariables(taskScripts(task), func(name string) bool {
+				_, isSet := task.Env[name]
+				return isSet || slices.ContainsFunc(task.Secrets, func(s sheaf.TaskSecret) bool { return s.Env == name })
+			})
+			if err != nil {
+				return err
+			}
 		}
 	}
-	return unsent
+	return nil
+}
+
+// taskScripts returns the command of a task, the functions that it calls, and the scripts that travel with it.
+func taskScripts(task *sheaf.Task) []flagjob.Script {
+	var texts []string
+	args, _ := task.Config["args"].([]any)
+	for _, arg := range args {
+		texts = append(texts, fmt.Sprint(arg))
+	}
+	texts = slices.AppendSeq(texts, maps.Values(shellscript.ExportedFunctions([]string{fmt.Sprint(task.Config)})))
+	scripts := []flagjob.Script{{Text: strings.Join(texts, "\n"), IsShell: true}}
+	for _, f := range task.Files {
+		scripts = append(scripts, flagjob.NewScript(f.Path, string(f.Data)))
+	}
+	return scripts
 }
 
 // addEnv adds variables to the tasks of a job. A variable that a task sets itself stays as it is. PATH goes only to exec tasks, because

@@ -4,11 +4,8 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
-	"strings"
 
-	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -39,7 +36,8 @@ func (p *preparation) checkItems(state comparison) error {
 		return exit.Usagef("%s lacks the items %s, because links travel without their targets: %s\n"+
 			"put the files below this directory, or name them by their absolute paths on the host", p.hostName(), missing, links)
 	case len(absent) > 0:
-		p.ui.Warnf("%s lacks the items %s, so they do not run\nif they are ignored, send them with -with PATH", p.hostName(), missing)
+		return exit.Errorf(exit.Failure, "%s lacks the items %s, which cannot be sent now\nrepeat the command when no other is running there",
+			p.hostName(), missing)
 	}
 	return nil
 }
@@ -48,8 +46,7 @@ func (p *preparation) checkItems(state comparison) error {
 func (p *preparation) findAbsentItems(state comparison) ([]string, error) {
 	slices.Sort(p.absent)
 	var doubtful []string
-	for _, item := range items.Expand(p.interrupted, p.request.relative, strings.TrimSuffix(p.request.out, "/")) {
-		item = path.Clean(filepath.ToSlash(item))
+	for _, item := range p.syncer.named.Items {
 		kind := state.Here[item].Kind
 		_, hasVanished := slices.BinarySearch(p.absent, item)
 		isSent := kind == mirror.Dir || kind == mirror.File && state.Class(item, false) != mirror.OnlyFetched

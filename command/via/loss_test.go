@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
+	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/userfiles/losstest"
 )
 
@@ -64,7 +65,8 @@ func (h *lossHost) pull(files losstest.Files, maxBytes int64, beforeTransfer fun
 		io.WriteCloser
 	}{io.LimitReader(near, maxBytes), near})
 	check(h.t, err)
-	s := newSyncer(&command{client: client, dir: h.dir, ui: &output.UI{Stdout: io.Discard, Stderr: io.Discard}}, nil)
+	s := newSyncer(&command{client: client, dir: h.dir, ui: &output.UI{Stdout: io.Discard, Stderr: io.Discard}},
+		mirror.Selection{})
 	state, err := s.compare(host.ListRequest{OnlyChanged: true})
 	check(h.t, err)
 	state.Removed, state.host.Removed = removed, removed // a real run logs them

@@ -21,6 +21,7 @@ type preparation struct {
 	first      mirror.Listing // of this side, from before the command has printed anything
 	absent     []string       // as in [host.Command]
 	lacksItems bool           // likewise
+	unsent     []string       // its Withheld
 }
 
 // execute fetches what ended runs have left. Then it returns the run that the command repeats, or else sends the user's edits.
@@ -52,6 +53,7 @@ func (p *preparation) execute() (*host.Run, error) {
 	if err := p.syncer.push(state, plan); err != nil {
 		return nil, err
 	}
+	p.unsent = state.own.Unsent(state.State)
 	p.ui.Warn(move.Reminders(".")...)
 	return nil, p.checkItems(state)
 }

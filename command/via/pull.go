@@ -43,6 +43,9 @@ func (s *syncer) pull(state comparison, plan []mirror.Action) error {
 		s.ui.Warnf("changed both here and on %s: %s\nyour versions stay, and those of the host are in %s", s.command.hostName(),
 			names(p.conflicts), p.savedIn)
 	}
+	if i := slices.IndexFunc(p.conflicts, func(a mirror.Action) bool { return state.IsPrivate != nil && state.IsPrivate(a.Path) }); i >= 0 {
+		s.ui.Notef("hidden and ignored files are not sent; if tasks need yours, add -with %s", phrase.ShellQuote(p.conflicts[i].Path))
+	}
 	failures := filter(p.failures, func(f mirror.PathError) bool { return !s.reported[f.Path] })
 	for _, f := range failures {
 		s.reported[f.Path] = true

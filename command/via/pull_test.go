@@ -45,7 +45,7 @@ func TestHostileHost(t *testing.T) {
 	_, err = client.List(host.ListRequest{})
 	check(t, err)
 
-	own, err := mirror.ListOwn(dir, nil, nil)
+	own, err := mirror.ListOwn(dir, mirror.Selection{}, nil)
 	check(t, err)
 	delete(own.Listing, "alias") // as if the file system had another spelling for it
 	forged := &host.Snapshot{Listing: mirror.Listing{"theirs": {Kind: mirror.Link, Target: outside}},

@@ -22,7 +22,7 @@ func (c *command) run() error {
 	if err := checkDir(c.dir); err != nil {
 		return err
 	}
-	s := newSyncer(c, r.with)
+	s := newSyncer(c, r.selection(c.interrupted, c.line))
 	s.above, s.done = r.above, r.done
 	run, err := c.begin(s, r)
 	if err != nil {
@@ -61,7 +61,8 @@ func (c *command) begin(s *syncer, r request) (run host.Run, err error) {
 		return *existing, nil
 	}
 	start := host.Command{ID: newID(), Key: r.key, Values: r.values, Args: r.args, Out: r.out, Rules: s.own.Rules,
-		Absent: p.absent, LacksItems: p.lacksItems, Program: c.ui.Program, OnTerminal: output.IsTerminal(c.ui.Stderr)}
+		Absent: p.absent, Withheld: p.unsent, LacksItems: p.lacksItems,
+		Program: c.ui.Program, OnTerminal: output.IsTerminal(c.ui.Stderr)}
 	// After Ctrl-C it would be unknown whether the command has started.
 	return host.Run{ID: start.ID, Out: r.out}, c.do(context.Background(), func() error { return c.client.Start(start, r.env, r.stdin) })
 }
@@ -110,7 +111,7 @@ func (c *command) attach() error {
 		return sheaf.NotFound.Errorf("this directory has no run %q on %s", name, c.hostName()).
 			WithHint("use the directory and the value of -via with which you have started it")
 	}
-	return newFollower(c, newSyncer(c, runs[i].With), runs[i], false).finish()
+	return newFollower(c, newSyncer(c, mirror.Selection{With: runs[i].With, Out: strings.TrimSuffix(runs[i].Out, "/")}), runs[i], false).finish()
 }
 
 // findRun returns the index of the command with a run, or -1. A command that has ended without one, as after -dry-run, is found only if

@@ -34,7 +34,7 @@ const (
 type syncer struct {
 	command *command
 	ui      *output.UI
-	with    []string
+	named   mirror.Selection
 	above   []string // as in request
 	done    string   // as in request
 
@@ -43,8 +43,8 @@ type syncer struct {
 	reported map[string]bool              // the paths that have not come back in their place
 }
 
-func newSyncer(c *command, with []string) *syncer {
-	return &syncer{command: c, ui: c.ui, with: with, reported: map[string]bool{}}
+func newSyncer(c *command, named mirror.Selection) *syncer {
+	return &syncer{command: c, ui: c.ui, named: named, reported: map[string]bool{}}
 }
 
 // outcome returns a silent error if a file of the host has not come back in its place.
@@ -92,13 +92,27 @@ func newComparison(own *mirror.Scan, there *host.Snapshot) comparison {
 		open, _ := writers.Check(filepath.Join(own.Root(), p))
 		return open
 	}
-	return comparison{mirror.State{Manifest: there.Manifest, Here: own.Listing, There: there.Listing, Removed: there.Removed,
-		Class: own.Class, IsOpen: isOpen}, own, there}
+	state := mirror.State{Manifest: there.Manifest, Here: own.Listing, There: there.Listing, Removed: there.Removed,
+		Class: own.Class, IsOpen: isOpen, IsPrivate: own.IsPrivate}
+	for _, run := range there.Runs {
+		if !run.IsSettled && run.Out != "" && run.Out != "/" {
+			state.Outs = append(state.Outs, run.Out)
+		}
+	}
+	for p := range there.Listing {
+		if state.Displaces(p) {
+			if there.Displaced == nil {
+				there.Displaced = map[string]string{}
+			}
+			there.Displaced[p] = state.Outs[slices.IndexFunc(state.Outs, func(out string) bool { return strings.HasPrefix(p, out) })]
+		}
+	}
+	return comparison{state, own, there}
 }
 
 // startListing begins the next listing of this side, so that it takes no time after a login.
 func (s *syncer) startListing() {
-	list := sync.OnceValues(func() (*mirror.Scan, error) { return mirror.ListOwn(s.command.dir, s.with, redirects(s.ui)) })
+	list := sync.OnceValues(func() (*mirror.Scan, error) { return mirror.ListOwn(s.command.dir, s.named, redirects(s.ui)) })
 	s.next = list
 	go func() { _, _ = list() }() // listOwn gets the outcome
 }
@@ -197,29 +211,10 @@ func (s *syncer) pullEnded(out string) error {
 	if dir := strings.TrimSuffix(out, "/"); dir != "" && state.Class(dir, true) != mirror.Travels {
 		s.ui.Notef("-o is ignored, so it stays in %s:%s", s.command.hostName(), phrase.Escape(path.Join(state.host.Path, dir)))
 	}
-	s.warnOfSecrets(state, out)
 	if err := s.checkAbove(); err != nil {
 		return err
 	}
 	return s.settle(filter(state.host.Runs, isUnsettled))
-}
-
-// warnOfSecrets names the outputs that stay on the host because they look like secrets.
-func (s *syncer) warnOfSecrets(state comparison, out string) {
-	var hidden []string
-	for p, stat := range state.There {
-		if stat.Kind == mirror.Ignored && out != "" && strings.HasPrefix(p, out) && state.Here[p].Kind == mirror.Absent &&
-			ignore.HasSecretName(strings.ToLower(path.Base(p))) && !s.own.Rules.Ignores.Matches(p, false) {
-			hidden = append(hidden, p)
-		}
-	}
-	slices.Sort(hidden)
-	var paths phrase.Examples
-	for _, p := range hidden {
-		paths.Add(p)
-	}
-	s.ui.Warn(paths.AppendTo(nil, "not fetching %s, because files with such names usually hold secrets\n"+
-		"give the outputs another extension, or list them in .sheafignore")...)
 }
 
 // checkAbove names the paths of the command that now exist above the mirror.

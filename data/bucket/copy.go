@@ -101,3 +101,26 @@ func (b *Prefix) Remove(ctx context.Context, name string) error {
 	_, err := b.Delete(ctx, name, func(string, int64) bool { return true })
 	return err
 }
+
+// Found is an object that exists.
+type Found struct {
+	Original
+	Metadata map[string]string // as in Object
+	// IsOfTask says that Begin has sent it.
+	IsOfTask bool
+}
+
+// Find returns an object, or nil if there is none or the credentials may not read it.
+func (b *Prefix) Find(ctx context.Context, name string) (found *Found, err error) {
+	err = b.retry(ctx, "check "+name, permRead, func() error {
+		info, err := b.client.StatObject(ctx, b.bucket, b.prefix+name, minio.StatObjectOptions{})
+		switch status := minio.ToErrorResponse(err).StatusCode; {
+		case status == http.StatusNotFound, status == http.StatusForbidden:
+			return nil
+		case err == nil:
+			found = &Found{Original{b, name, info.ETag, info.Size}, info.UserMetadata, info.UserMetadata[executionKey] != ""}
+		}
+		return err
+	})
+	return found, err
+}

@@ -37,7 +37,8 @@ const (
 type Object struct {
 	Name        string
 	Size        int64
-	ContentType string // by default it follows from the extension, as with `aws s3 cp`
+	ContentType string            // by default it follows from the extension, as with `aws s3 cp`
+	Metadata    map[string]string // the user's, with keys as in HTTP headers
 	// Open returns the content. It is called once for each attempt.
 	Open func() (io.ReadCloser, error)
 }
@@ -107,6 +108,7 @@ func (b *Prefix) Put(ctx context.Context, o Object) (etag string, err error) {
 		}
 		defer body.Close()
 		opts := b.client.PutOptions(o.contentType())
+		opts.UserMetadata = o.Metadata
 		if o.Size > maxWholeBytes {
 			etag, err = b.putParts(ctx, o, body, opts)
 			return err

@@ -44,7 +44,9 @@ func ReadHead(name string, text []byte) Head {
 		return Head{}
 	}
 	count := len(lines)
-	lines = append(lines, strings.SplitN(body+end, end, 3)[:2]...)
+	names, rest, _ := strings.Cut(body, end)
+	record, _, _ := strings.Cut(strings.TrimLeft(rest, "\r\n"), end) // blank lines are no records
+	lines = append(lines, names, record)
 	if count > 0 && !IsHeader(lines[count], lines[count+1]) {
 		count = findMarkedNames(lines[:count+1], DetectPrefix(name, []byte(body), false).Dialect)
 	}

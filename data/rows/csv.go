@@ -25,6 +25,12 @@ func (r *reader) readCSV(name string, o Options) error {
 	}
 	var commentLines int
 	blocks[0], commentLines = cutComments(name, blocks[0])
+	if rest, lines := cutTitle(blocks[0], o); lines > 0 {
+		title, _, _ := bytes.Cut(blocks[0], []byte{dialect.LineEnd(blocks[0])})
+		r.warn(fmt.Sprintf("line %d has the names of the columns, so the title above it is skipped: %.60q", commentLines+lines+1,
+			bytes.TrimSpace(title)))
+		blocks[0], commentLines = rest, commentLines+lines
+	}
 	detect := func(settings dialect.Settings) dialect.Result {
 		readers := make([]io.Reader, len(blocks))
 		for i, b := range blocks {
@@ -85,10 +91,51 @@ func cutComments(name string, text []byte) (rest []byte, lines int) {
 	return rest, len(preamble)
 }
 
+// maxTitleLines is how many lines may precede a header that has the required names.
+const maxTitleLines = 9
+
+// cutTitle removes the lines above the first one that has all required names, and returns how many that were.
+func cutTitle(text []byte, o Options) (rest []byte, lines int) {
+	if o.NoHeader || o.HasHeader || len(o.Required) == 0 || dialect.HasSeparatorLine(text) {
+		return text, 0
+	}
+	end := []byte{dialect.LineEnd(text)}
+	for rest = text; lines <= maxTitleLines && len(rest) > 0; lines++ {
+		line, next, _ := bytes.Cut(rest, end)
+		cells := dialect.SplitCells(string(line))
+		if o.Separator != "" {
+			cells = strings.Split(string(line), o.Separator)
+		}
+		isMissing := func(name string) bool {
+			return !slices.ContainsFunc(cells, func(cell string) bool { return strings.EqualFold(strings.Trim(cell, "\" \r"), name) })
+		}
+		if !slices.ContainsFunc(o.Required, isMissing) {
+			if isBlank := len(bytes.Trim(text[:len(text)-len(rest)], " \t\r\n,;")) == 0; isBlank {
+				break
+			}
+			return rest, lines
+		}
+		rest = next
+	}
+	return text, 0
+}
+
+// dropSpaces removes the spaces after the separators of a row. They hide the quotes of a value from the scanner.
+func dropSpaces(row [][]byte) {
+	for i := 1; i < len(row); i++ {
+		v := bytes.TrimLeft(row[i], " ")
+		if len(v) < len(row[i]) && len(v) >= 2 && v[0] == '"' && v[len(v)-1] == '"' {
+			v = bytes.ReplaceAll(v[1:len(v)-1], []byte(`""`), []byte(`"`))
+		}
+		row[i] = v
+	}
+}
+
 type csvReader struct {
 	*reader
 	scanner       *dialect.Scanner
 	noHeader      bool
+	isSpaced      bool     // each separator of the header has a space after it
 	names         []string // as the header has them, until the first row
 	unnamed       int      // columns at the end without a name: spreadsheets keep columns that once had a value
 	wideSeparator []byte   // a multi-byte separator, which placeholder replaces in the input
@@ -153,6 +200,12 @@ func (t *csvReader) record() error {
 		row[i] = bytes.ReplaceAll(row[i], placeholder, t.wideSeparator)
 	}
 	if t.out.Columns == nil && !t.noHeader {
+		t.isSpaced = len(row) > 1 && !slices.ContainsFunc(row[1:], func(name []byte) bool { return !bytes.HasPrefix(name, []byte(" ")) })
+	}
+	if t.isSpaced {
+		dropSpaces(row)
+	}
+	if t.out.Columns == nil && !t.noHeader {
 		if isBlankRow(row) {
 			return nil
 		}
@@ -212,7 +265,8 @@ func (t *csvReader) hasRowNames(row [][]byte) bool {
 func (t *csvReader) raggedHint(values int) string {
 	switch first := t.out.Count+t.blank == 0 && !t.noHeader; {
 	case first && len(t.out.Columns) == 1:
-		return "the first line must name the columns: delete any title above it; or set separator (-separator)"
+		return fmt.Sprintf("the first line must name the columns, and it is %.60q: delete any title above them; or set separator (-separator)",
+			t.out.Columns[0])
 	case first && values == len(t.out.Columns)+1:
 		return "name every column in the first line, also that of row names; or quote values with separators; or set separator (-separator)"
 	case first && values > len(t.out.Columns):

@@ -35,6 +35,7 @@ const (
 type Options struct {
 	dialect.Settings      // if one is set, a file of any name is a table with separators
 	NoHeader         bool // the first row has values; the columns are called 1, 2 and so on
+	HasHeader        bool // a file of any name has names in its first row
 	Null             bool // values end with NUL bytes, not with lines
 
 	// NullFlag is the caller's flag for Null, which errors suggest. It is empty if there is none.
@@ -42,6 +43,8 @@ type Options struct {
 
 	// Names are columns that the caller would use. A file of any name whose header has one of them is a table.
 	Names []string
+	// Required are those of them that only the table can have. The header is the first line that has them all.
+	Required []string
 }
 
 // Table is a table as it was read from a file.
@@ -136,7 +139,7 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 		objects = objects && !dialect.IsTable(name)
 	}
 	switch {
-	case separated || hasHeader || dialect.IsTable(name):
+	case separated || hasHeader || o.HasHeader && !objects || dialect.IsTable(name):
 		return r.readCSV(name, o)
 	case kind == ".json" && !objects:
 		return r.invalid(0, "is not a table", "write an object on each line, and name the file .jsonl: `jq -c '.[]'` does that")

@@ -115,7 +115,7 @@ func TestAmbiguitiesAreReported(t *testing.T) {
 		{"t.csv", "a,a\n1,2\n", `the second is called "2"`},
 		{"t.csv", "0.1,1\n0.2,2\n", "-no-header"},
 		{"t.csv", "101\n102\n", "-no-header"},
-		{"t.csv", "sample, city\ns1, Paris\ns2,\ns3, Rome\n", `column "city" begins with a space`},
+		{"t.csv", "sample,city\ns1, Paris\ns2,\ns3, Rome\n", `column "city" begins with a space`},
 		{"t.csv", "sample,city\ns1, Paris\ns2,Rome\n", ""},
 		{"t.csv", "country,2019\nfr,2\n", ""},
 		{"t.tsv", "id\tcode\r\n1\t\"if x:\n\treturn 1\"\r\n2\ty\r\n", "-quotes none"}, // read with quotes, as Python wrote it

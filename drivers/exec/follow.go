@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers"
+	"github.com/sheaf-run/agent/drivers/background"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/proctree"
 )
@@ -50,8 +51,12 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	if c.sampler != nil {
 		x.PeakMemoryBytes, x.OutOfMemory = c.sampler.stop()
 	}
-	if err == nil && status == 0 && e.start.GetWorker() == nil && t.hasLeftovers(e, c) {
-		defer t.sendLog(e, c, true, []byte(drivers.LeftoversNotice))
+	if err == nil && status == 0 && e.start.GetWorker() == nil && t.hasLeftover(e, c, func(int) bool { return true }) {
+		notice := drivers.LeftoversNotice
+		if t.hasLeftover(e, c, writesOut) {
+			status, notice = background.ExitCode<<8, killedWriter
+		}
+		defer t.sendLog(e, c, true, []byte(notice))
 	}
 	c.orphansLeft = !t.killLeftovers(e, c) || c.orphansLeft
 	e.window.Open()

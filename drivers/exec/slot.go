@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -15,6 +18,8 @@ import (
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/mount"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
 // readLen bounds one read of a program's output: a whole pipe.
@@ -168,18 +173,30 @@ func (t *slot) killLeftovers(e *execution, c *child) bool {
 	return true
 }
 
-// hasLeftovers reports whether processes of the execution still run.
-func (t *slot) hasLeftovers(e *execution, c *child) bool {
+// hasLeftover reports whether a process of the execution still runs, and matches.
+func (t *slot) hasLeftover(e *execution, c *child, matches func(pid int) bool) bool {
 	if t.group != nil {
-		return !t.group.Alone() && slices.ContainsFunc(t.group.Processes(), func(pid int) bool { return pid != os.Getpid() })
+		return !t.group.Alone() && slices.ContainsFunc(t.group.Processes(), func(pid int) bool { return pid != os.Getpid() && matches(pid) })
 	}
 	found := t.orphans.find(c.session, func(orphan int) []int {
-		if t.matcher(e, c).owns(orphan) {
+		if t.matcher(e, c).owns(orphan) && slices.ContainsFunc(proctree.List(orphan), matches) {
 			return []int{orphan}
 		}
 		return nil
 	})
 	return len(found) > 0
+}
+
+const killedWriter = "error: the command has exited, and a process that it left was killed while it wrote to {out}; wait for it in the command\n"
+
+// writesOut reports whether a process has a file of {out} open for writing.
+func writesOut(pid int) bool {
+	links, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/fd/*") // the pattern is valid
+	return slices.ContainsFunc(links, func(link string) bool {
+		target, _ := os.Readlink(link) // it may be closed by now
+		info, err := os.Lstat(link)
+		return err == nil && info.Mode()&0o200 != 0 && strings.Contains(target, "/"+workdir.OutName)
+	})
 }
 
 func (t *slot) matcher(e *execution, c *child) orphanMatcher {

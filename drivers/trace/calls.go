@@ -41,6 +41,9 @@ var handlers = func() map[uint32]func(call) {
 		unix.SYS_UNLINKAT:  func(c call) { c.task.remove(c.path(0, 1)) },
 		unix.SYS_RENAMEAT2: func(c call) { c.task.rename(c.path(0, 1), c.path(2, 3), c.args[4]) },
 
+		unix.SYS_CONNECT: call.connect,
+		unix.SYS_LISTEN:  call.listen,
+
 		unix.SYS_IO_URING_SETUP: call.setUpRing,
 		unix.SYS_MOUNT:          call.changeMounts,
 		unix.SYS_MOVE_MOUNT:     call.changeMounts,

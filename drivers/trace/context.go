@@ -16,11 +16,13 @@ type context struct {
 	searchDirs   []string // of Settings.Path
 	aroundCopies []string // on copies, the directories of Settings.Own, which have those
 	openFiles    func() map[string]bool
+
+	withSystem, withConnections bool // see Settings
 }
 
 func newContext(r *run, s Settings) (context, error) {
 	d, err := openDisk(s)
-	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, oldDir: s.OldDir}
+	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, oldDir: s.OldDir, withSystem: s.System, withConnections: s.Connections}
 	for _, dir := range filepath.SplitList(s.Path) {
 		c.searchDirs = append(c.searchDirs, filepath.Clean(dir))
 	}

@@ -35,8 +35,12 @@ func (r *recorder) finish(e Ending) Result {
 	}
 	if r.abortCause != "" {
 		result.Trace = (&deps.Trace{Gap: r.abortCause, Aborted: true}).Encode()
-	} else if result.Trace = r.run.buildTrace(whole, calls, e.Succeeded).Encode(); len(result.Trace) > MaxBytes {
-		result.Trace = (&deps.Trace{Gap: "its trace is larger than 4 MiB"}).Encode()
+	} else {
+		t := r.run.buildTrace(whole, calls, e.Succeeded)
+		t.Connection = r.connection
+		if result.Trace = t.Encode(); len(result.Trace) > MaxBytes {
+			result.Trace = (&deps.Trace{Gap: "its trace is larger than 4 MiB", Connection: r.connection}).Encode()
+		}
 	}
 	if !e.Continues {
 		*r = *newRecorder(r.context)

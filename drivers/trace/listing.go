@@ -46,7 +46,7 @@ func (r *recorder) list(dir string, isPython func() bool) {
 		return
 	}
 	s := r.run.snapshot(dir, r.hostPath(dir))
-	isSearched := s.hasModules || dir == r.scope.Dir && r.openedAbsolute // as by python -c
+	isSearched := s.hasModules || deps.IsPackageDir(dir) || dir == r.scope.Dir && r.openedAbsolute // as by python -c
 	r.listings[dir] = &listing{names: s.names, python: isSearched && isPython()}
 }
 
@@ -55,6 +55,9 @@ func (r *recorder) countsListing(dir string) bool {
 	e := r.find(name{path: dir}, 0)
 	if r.isScratch(dir) { // at its top, tasks list their own files
 		return r.entries[dir] == nil && dir != r.dir
+	}
+	if r.kind == OnCopies && deps.IsPackageDir(dir) { // the node has packages of its own
+		return false
 	}
 	return r.entries[dir] != nil && (e.first.Kind == deps.Dir || e.mayWrite()) && r.scope.CountsListing(dir)
 }

@@ -34,6 +34,9 @@ type recorder struct {
 	gap, abortCause     string
 	minorGap            bool // see deps.Trace
 	mounts              mountState
+
+	connection string // see deps.Trace
+	listens    bool   // the task has a server of its own
 }
 
 // entry has the facts about a path so far.

@@ -39,6 +39,8 @@ type Settings struct {
 	User   uint32 // the task's user and group; 0 is the driver's
 	Path   string // for a Job, the PATH that a later comparison searches; otherwise the task's
 	Kind   Kind
+	// System has the system files count that the task reads. Connections has its trace note a TCP connection.
+	System, Connections bool
 	// Private is the directory that Sheaf has made for the task, or "". HostPrivate is its path outside the task's mounts.
 	Private, HostPrivate string
 	Roots, Own           []string // see deps.Scope

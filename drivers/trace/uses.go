@@ -1,6 +1,8 @@
 package trace
 
 import (
+	"strings"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/userfiles/deps"
@@ -20,6 +22,9 @@ func (r *recorder) probe(n name, follow bool) {
 	if !r.handleMark(n.path) {
 		r.find(r.resolve(n, follow, 0), 0)
 	}
+	if strings.HasSuffix(n.path, ".py") { // Python then reads the bytecode instead
+		r.readElsewhere(n, follow)
+	}
 }
 
 func (r *recorder) open(n name, flags uint64) {
@@ -28,6 +33,9 @@ func (r *recorder) open(n name, flags uint64) {
 	var reads, creates deps.Use
 	if flags&unix.O_ACCMODE != unix.O_WRONLY {
 		reads = deps.Opened
+	}
+	if reads != 0 && flags&(unix.O_DIRECTORY|unix.O_PATH|unix.O_TRUNC) == 0 {
+		r.readElsewhere(n, follow)
 	}
 	if has(unix.O_CREAT) {
 		creates = deps.Created
@@ -63,7 +71,7 @@ func (r *recorder) write(n name, use deps.Use) *entry {
 			old.use &^= deps.Appended
 		}
 	}
-	e := r.find(n, use)
+	e := r.find(n, use|r.rewriteUse(n.path))
 	if use&deps.Created == 0 {
 		return e
 	}

@@ -35,6 +35,14 @@ var viaScenarios = []scenario{
 		seq 2 > ~/list; input=~/list via -- echo {}; via -- 'ls out.txt' > out.txt; said 'No such file'
 		there 'rm ~/.profile; echo exit 9 > ~/.profile'; via -- true; echo $?; said 'login shell .* exit status 9'`,
 		"loaded s3cret 1.in\n0\n7\n1\n1\n2\n1\n1\n1\n"},
+	{"hidden and ignored files", []string{""}, `printf '%s\n' local.conf data/ out/ logs/ > .gitignore; mkdir data out logs
+		echo 5 | tee local.conf .npmrc data/a data/b out/1.in > /dev/null; echo 'cat local.conf 2> /dev/null || echo 1' > rate.sh
+		via data/a -- 'cat {} > logs/x; ls -Ap data | xargs'; cat logs/x; there 'ls -A | grep -c "npmrc\|local.conf"'
+		via -- sh rate.sh; echo $?; said 'looked for "local.conf"'; via -with local.conf -- sh rate.sh
+		echo 6 > local.conf; via -- sh rate.sh
+		via 1.in -o out -- 'cp {} {out}; cp {} {out}.env'; cat out/1.in out/1.in.env out/.sheaf-replaced-*/1.in | xargs
+		RATE=1 via -- 'echo $RATE'; echo $?; TZ=JST-9 via -- date +%Z`,
+		"a\n5\n0\n1\n3\n1\n5\n6\n1 1 5\n2\nJST\n"},
 	{"rejected commands", []string{""}, `try() { via "${@:2}"; echo $? $(said "$1"); }
 		try above ../x -- true; try above -o a/../../b -- true; try 'cannot be combined' -ui -- true
 		try 'exists here but not on h1' $PWD/1.in -- cat; (cd ~; try 'would copy all' -- true)

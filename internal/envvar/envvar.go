@@ -1,6 +1,6 @@
 // Package envvar knows the variables that belong to a login or a machine, and decides which inherited variables affect the reuse of
-// results. Those that a command spells out are compared. A change of any other is only reported. It also knows the settings of
-// package installers, which identify an environment.
+// results. Those that a command or its own files name are compared. A change of any other is only reported. It also knows the
+// settings of package installers, which identify an environment.
 package envvar
 
 import (
@@ -33,7 +33,7 @@ var (
 	// session matches those of terminals, desktops and service managers. They count only if a command spells them out.
 	session = lazy(`^(` + shellSettings + `|_.*|HOST|LESS\w*|LS_?COLORS|TERMCAP|WINDOW(ID)?|XAUTHORITY|KRB5CCNAME|MOTD_SHOWN|` +
 		`TE?MP|(COLOR)?TERM|HOSTNAME|DISPLAY|LINES|COLUMNS|TMUX(_PANE)?|STY|(PBS|LSB|XDG|DBUS)_\w*|` +
-		`INVOCATION_ID|JOURNAL_STREAM|HIST(SIZE|FILE|CONTROL)|\w*SESSION(_?ID|_MANAGER)?|` +
+		`INVOCATION_ID|JOURNAL_STREAM|HIST(SIZE|FILE|CONTROL)|\w+_SESSION|\w*SESSION(_?ID|_MANAGER)|` +
 		`(TERM|LC_TERMINAL|ITERM|KITTY|KONSOLE|GNOME|VTE|WEZTERM|ALACRITTY|WAYLAND|WSL|VSCODE|ZELLIJ|GPG|SUDO|SYSTEMD|DIRENV|XPC)(_\w*)?)$`)
 	// machine matches the others that each machine or installation has its own values for.
 	machine = lazy(`^(` + shellSettings + `|USER(NAME)?|LOGNAME|HOSTNAME|(COLOR)?TERM|DISPLAY|VIRTUAL_ENV|LANG|TZ|(LC|CONDA|XDG)_\w*)$`)

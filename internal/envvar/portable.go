@@ -4,12 +4,18 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 )
 
 // Setting is something in the environment that changes the results of many programs.
 type Setting struct{ Name, Value string }
+
+// IsSearchPath reports whether programs find libraries through the setting.
+func (s Setting) IsSearchPath() bool {
+	return slices.Contains(searchPaths, strings.TrimPrefix(s.Name, "$"))
+}
 
 // searchPaths are the variables through which programs find libraries.
 var searchPaths = []string{"LD_LIBRARY_PATH", "LD_PRELOAD", "PYTHONPATH", "PYTHONHOME", "R_LIBS", "R_LIBS_USER", "R_LIBS_SITE", "PERL5LIB",
@@ -19,6 +25,14 @@ var searchPaths = []string{"LD_LIBRARY_PATH", "LD_PRELOAD", "PYTHONPATH", "PYTHO
 func Settings(getenv func(string) string) []Setting {
 	settings := []Setting{{"the time zone", describeZone(getenv("TZ"))}, {"the locale", describeLocale(getenv)}}
 	for _, name := range searchPaths {
+		settings = append(settings, Setting{"$" + name, getenv(name)})
+	}
+	return settings
+}
+
+// Overrides is Settings for one machine. The default locale is left out, because cron and ssh have others than a terminal.
+func Overrides(getenv func(string) string) (settings []Setting) {
+	for _, name := range slices.Concat([]string{"TZ", "LC_ALL", "LC_COLLATE"}, searchPaths) {
 		settings = append(settings, Setting{"$" + name, getenv(name)})
 	}
 	return settings
@@ -53,7 +67,8 @@ func describeLocale(getenv func(string) string) (locales string) {
 const sharedHashLen = 3
 
 // ofCI matches the variables of CI services, which differ in each run.
-var ofCI = lazy(`^(CI|BUILD|JOB|(CI|GITHUB|GITLAB|RUNNER|ACTIONS|BUILDKITE|CIRCLE|TRAVIS|JENKINS|BUILD|JOB|KUBERNETES)_\w*)$`)
+var ofCI = lazy(`^(CI|(CI|GITHUB|GITLAB|RUNNER|ACTIONS|BUILDKITE|CIRCLE|TRAVIS|JENKINS|KUBERNETES)_\w*|` +
+	`(BUILD|JOB)_(ID|NUMBER|TAG|URL|DISPLAY_\w+|BUILD\w+))$`)
 
 func isUnshared(name string) bool {
 	return IsCredential(name) || IsLogin(name) || IsAmbient(name) || ofCI().MatchString(name)
@@ -71,4 +86,9 @@ func (s *Snapshot) Shared() *Snapshot {
 		}
 	}
 	return shared
+}
+
+// IsLocale reports whether a variable sets the locale or the time zone. Those follow a command to other machines.
+func IsLocale(name string) bool {
+	return name == "LANG" || name == "TZ" || strings.HasPrefix(name, "LC_")
 }

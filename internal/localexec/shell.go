@@ -73,3 +73,7 @@ type FileRange struct {
 
 // CommandMeta is the key in a job's meta that describes its `agent run` to the web page and the API, as JSON.
 const CommandMeta = "agent_run"
+
+// LacksOutMeta is in the meta of a command over downloaded files that has no {out}. Its tasks must leave their results elsewhere than
+// beside those files.
+const LacksOutMeta = "sheaf.lacks-out"

@@ -18,6 +18,7 @@ const (
 	RemedyNoResume        = "run without -resume"
 	RemedyNoTrace         = "add -no-trace"
 	RemedyRerun           = "add -rerun"
+	RemedyAccept          = "add -accept"
 	RemedyRerunIsSet      = "-rerun is set"
 )
 
@@ -30,6 +31,7 @@ var remedyCodes = strings.NewReplacer(
 	RemedyNoResume, "<<no-resume>>",
 	RemedyNoTrace, "<<no-trace>>",
 	RemedyRerun, "<<rerun>>",
+	RemedyAccept, "<<accept>>",
 	RemedyRerunIsSet, "<<rerun-is-set>>",
 	sheaf.MsgStillOpen, "<<still-open>>",
 )

@@ -3,7 +3,6 @@ package shellscript
 import (
 	"fmt"
 	"maps"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,16 +20,42 @@ const FailureFile = ".sheaf-failed"
 const recordFailure = `_sheaf_file=$PWD/` + FailureFile + `; _sheaf_failed() { [ $1 = 141 ] || [ -e "$_sheaf_file" ] || ` +
 	`echo "exit code $1 in a substitution at line $2 of shell" >>"$_sheaf_file"; return $1; }; `
 
+// signalFailure defines that function for a command, which starts in the user's directory. A signal that nobody else uses ends the shell
+// before it runs the command with the missing value. A trap would wait for that, but the first process of a container needs one.
+const signalFailure = `[ $$ != 1 ] || trap 'exit 154' VTALRM; _sheaf_failed() { [ $1 = 141 ] || ` +
+	`{ echo "exit code $1 in a substitution at line $2" >&2; kill -s VTALRM $$ 2>/dev/null; }; return $1; }; `
+
+// SubstitutionFailed is the exit code that the signal gives.
+const SubstitutionFailed = 154
+
+// LenientIfReadsStatus precedes a script that bash -e gets later, so that it goes on after a failed step if ReadsStatus says so. The
+// patterns do not match themselves.
+const LenientIfReadsStatus = `case $BASH_EXECUTION_STRING in *[$][?]*|*[$][{][?]*|*PIPE[S]TATUS*) set +e;; esac; `
+
+// WithChecks returns the script of a command, so that a failure in a substitution ends it.
+func WithChecks(script string) string {
+	if checked := (&checker{isCommand: true}).check(script); checked != script {
+		return signalFailure + checked
+	}
+	return script
+}
+
+// ReadsStatus reports whether a script handles failures itself.
+func ReadsStatus(script string) bool { return statusVariable.MatchString(script) }
+
 // checker finds the commands in substitutions that would end the script if they stood outside.
 type checker struct {
 	text      string
 	inserts   map[uint]string // by offset
 	functions map[string]bool
 	isLenient bool // after set +e
+	isCommand bool // a grep may find nothing in an assignment too, as in n=$(grep -c x)
 }
 
 // checkSubstitutions returns a script with the checks, or the same if it needs none.
-func checkSubstitutions(body string) string {
+func checkSubstitutions(body string) string { return new(checker).check(body) }
+
+func (c *checker) check(body string) string {
 	if !strings.ContainsAny(body, "(`") {
 		return body
 	}
@@ -38,7 +63,7 @@ func checkSubstitutions(body string) string {
 	if err != nil { // the shell reports it
 		return body
 	}
-	c := &checker{text: body, inserts: map[uint]string{}, functions: map[string]bool{}}
+	c.text, c.inserts, c.functions = body, map[uint]string{}, map[string]bool{}
 	c.list(file.Stmts, false, false)
 	var checked strings.Builder
 	from := uint(0)
@@ -61,7 +86,8 @@ func (c *checker) list(stmts []*syntax.Stmt, isInside, isObserved bool) {
 			_, isWhile := part.Cmd.(*syntax.WhileClause)
 			return isFor || isWhile
 		})
-		c.stmt(s, isInside && !isHandled && (!isLast || !isObserved || isLoop))
+		mayFindNothing := c.isCommand && slices.ContainsFunc(pipelineParts(s), isGrep)
+		c.stmt(s, isInside && !isHandled && (!isLast || !isObserved || isLoop || mayFindNothing))
 	}
 }
 
@@ -89,10 +115,10 @@ func (c *checker) stmt(s *syntax.Stmt, isInside bool) {
 		return
 	}
 	for _, part := range parts {
-		switch name := path.Base(part.Cmd.(*syntax.CallExpr).Args[0].Lit()); {
+		switch {
 		case slices.ContainsFunc(part.Redirs, takesErrors):
 			c.wrap(part, part, " || :")
-		case strings.HasSuffix(name, "grep"): // 1 means that it has found nothing
+		case isGrep(part): // 1 means that it has found nothing
 			c.wrap(part, part, " || { _sheaf_status=$?; [ $_sheaf_status = 1 ] || (exit $_sheaf_status); }")
 		}
 	}
@@ -189,6 +215,11 @@ func (c *checker) noteSet(call *syntax.CallExpr) {
 			c.isLenient = word[0] == '+'
 		}
 	}
+}
+
+func isGrep(s *syntax.Stmt) bool {
+	call, isCall := s.Cmd.(*syntax.CallExpr)
+	return isCall && len(call.Args) > 0 && strings.HasSuffix(call.Args[0].Lit(), "grep")
 }
 
 // takesErrors reports whether a redirection is 2>&1 or 2>/dev/null.

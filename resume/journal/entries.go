@@ -96,6 +96,16 @@ type TaskRecord struct {
 	Reason string
 	// MentionsDir and MentionsHome say that outputs in a bucket spell out these directories of its Place.
 	MentionsDir, MentionsHome bool
+	// Variables is the ID of those with which its result is valid. It is 0 in the records of 0.9.0 and before.
+	Variables uint64
+	// Redone says that it is void because its items ran again, so that its outputs go once those have succeeded.
+	Redone bool
+}
+
+// Variables are the inherited variables that successes refer to.
+type Variables struct {
+	ID       uint64
+	Snapshot string // an envvar.Snapshot, as JSON
 }
 
 // StoredSet is a set that traces refer to.

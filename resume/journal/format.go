@@ -42,6 +42,8 @@ const (
 
 	kindBatches = 11 // unfinishedBatches
 	kindSet     = 13 // a storedSet. The kinds in between are those of 0.3.0, and are skipped
+
+	kindVariables = 14
 )
 
 var (
@@ -167,11 +169,17 @@ func (*TaskRecord) kind() byte        { return kindSuccess }
 func (*endTime) kind() byte           { return kindEnd }
 func (*UnfinishedBatches) kind() byte { return kindBatches }
 func (*StoredSet) kind() byte         { return kindSet }
+func (*Variables) kind() byte         { return kindVariables }
 func (*obsolete) kind() byte          { return 0 }
 
 func (*obsolete) fields(*codec) {}
 
 func (b *UnfinishedBatches) fields(c *codec) { list(c, (*[]int64)(b), c.int) }
+
+func (v *Variables) fields(c *codec) {
+	c.hash(&v.ID)
+	c.string(&v.Snapshot)
+}
 
 func (s *StoredSet) fields(c *codec) {
 	c.hash((*uint64)(&s.ID))
@@ -225,9 +233,9 @@ func (f *Part) fields(c *codec) {
 func (s *TaskRecord) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	hasReason, isPinnedToParts := s.Reason != "", !s.Held && s.FormerParts != 0
+	hasReason, isPinnedToParts, hasVariables := s.Reason != "", !s.Held && s.FormerParts != 0, s.Variables != 0
 	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk, &s.Held, &s.Failed, &s.Due, &s.OnlyCopies,
-		&hasReason, &s.MentionsDir, &s.MentionsHome, &isPinnedToParts)
+		&hasReason, &s.MentionsDir, &s.MentionsHome, &isPinnedToParts, &hasVariables, &s.Redone)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)
@@ -273,6 +281,9 @@ func (s *TaskRecord) fields(c *codec) {
 	}
 	if isPinnedToParts {
 		c.hash((*uint64)(&s.FormerParts))
+	}
+	if hasVariables {
+		c.hash(&s.Variables)
 	}
 }
 
@@ -359,6 +370,8 @@ func decodeEntry(body []byte) Entry {
 		e = new(UnfinishedBatches)
 	case kindSet:
 		e = new(StoredSet)
+	case kindVariables:
+		e = new(Variables)
 	default:
 		if body[0] == 0 || body[0] > kindSet {
 			return nil

@@ -29,6 +29,7 @@ type History struct {
 	size        int64
 	Parts       map[string]*Part
 	Sets        deps.Sets
+	Variables   []*Variables
 	listed      map[uint64]bool // hashes of the paths in sets; see IsOnlyListed
 	StdoutBytes int64
 	Batches     UnfinishedBatches
@@ -39,6 +40,7 @@ type History struct {
 	HasHeld   bool
 	Ended     bool // it was not killed
 	HasTraces bool
+	HasPlain  bool // a success has no trace
 	Unwatched bool // a task of its last run has succeeded in place without a trace
 }
 
@@ -69,6 +71,8 @@ func (h *History) Load(dir string) error {
 				held.add(e)
 			case *StoredSet:
 				h.Sets[e.ID] = e.Files
+			case *Variables:
+				h.Variables = append(h.Variables, e)
 			case *UnfinishedBatches:
 				h.Batches = *e
 			case *endTime:
@@ -94,6 +98,7 @@ func (h *History) countSuccess(s *TaskRecord) {
 	if !s.Void && !s.Held && !s.Failed && !s.Unlisted {
 		h.Finished++
 	}
+	h.HasPlain = h.HasPlain || !s.Void && !s.Failed && len(s.Trace) == 0
 	switch {
 	case s.Failed:
 	case len(s.Trace) > 0:

@@ -17,6 +17,7 @@ func (r *revision) accept(c *candidate) {
 		r.forgetMissingOutputs(c)
 	}
 	if c.decoded != nil {
+		c.decoded.Accesses = slices.DeleteFunc(c.decoded.Accesses, func(a deps.Access) bool { return slices.Contains(r.missing, a.Path) })
 		r.restamper.Restamp(c.decoded)
 		c.Trace = c.decoded.Encode()
 	}

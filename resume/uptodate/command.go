@@ -76,9 +76,7 @@ func compareCommand(r *run, e *Earlier) *commandState {
 	c.findRemovedFiles()
 	c.compareFlagVariables()
 	c.compareInheritedVariables()
-	if stamp.Contents() != nil && r.opts.Command.Inherits {
-		c.compareSettings()
-	}
+	c.compareSettings()
 	for _, name := range slices.Sorted(maps.Keys(r.words.bodies)) {
 		if c.addValue(name+"()", journal.RoleFunction, xxh3.HashString(r.words.bodies[name])) != sameValue {
 			c.change.add(name+"()", journal.RoleFunction, "the function %s() changed", name)
@@ -242,13 +240,22 @@ func isUnrecorded(name string) bool {
 	return stamp.Contents() != nil && envvar.IsUncompared(name)
 }
 
-// compareSettings compares what often differs between machines and users, and changes results.
+// compareSettings compares the variables that change the results of many programs, although no file of the user names them.
 func (c *commandState) compareSettings() {
 	scope := c.run.paths.Scope
 	dirs := strings.NewReplacer(scope.Dir, "$PWD", cmp.Or(c.run.paths.Cwd, scope.Dir), "$PWD",
 		cmp.Or(strings.TrimSuffix(scope.Home, "/"), "$HOME"), "$HOME", cmp.Or(strings.TrimSuffix(os.Getenv("HOME"), "/"), "$HOME"), "$HOME")
-	for _, s := range envvar.Settings(c.run.words.getenv) {
-		if key := settingPrefix + s.Name; c.addValue(key, journal.RoleSetting, xxh3.HashString(dirs.Replace(s.Value))) == otherValue {
+	settings := envvar.Overrides
+	if stamp.Contents() != nil {
+		settings = envvar.Settings
+	}
+	for _, s := range settings(c.run.words.getenv) {
+		key := settingPrefix + s.Name
+		if !c.run.opts.Command.Inherits && s.IsSearchPath() { // tasks do not get it
+			if old := c.earlier.history.Parts[key]; old != nil {
+				c.parts = append(c.parts, old)
+			}
+		} else if c.addValue(key, journal.RoleSetting, xxh3.HashString(dirs.Replace(s.Value))) == otherValue {
 			c.change.add(key, journal.RoleSetting, "%s changed", s.Name)
 		}
 	}

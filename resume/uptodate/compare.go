@@ -27,12 +27,13 @@ type comparer struct {
 	former    *formerParts
 	fallback  *untraced.Fallback
 	originals *originals
+	variables *variables
 	edited    map[uint64]stamp.Stamp // see isEditedBySibling
 }
 
 func newComparer(r *run, e *Earlier, list *itemList, command *commandState) *comparer {
 	return &comparer{run: r, earlier: e, list: list, change: command.change, former: newFormerParts(command), fallback: e.fallback,
-		originals: newOriginals(r)}
+		originals: newOriginals(r), variables: newVariables(r, &e.history)}
 }
 
 // hasStaleCheckpoints reports whether checkpoints exist and are invalid. They have no trace, so a change to any script, or to an
@@ -68,8 +69,9 @@ func (c *comparer) compareCommand(s *journal.TaskRecord, t *deps.Trace) (reason 
 		return cmp.Or(reason, s.Reason)
 	case s.Outdated:
 		return cmp.Or(c.change.untraced, h.Changed, "the command changed")
-	case !s.NeedsFallback(t):
-		return ""
+	}
+	if reason := c.variables.compare(s, t, c.itemPaths); reason != "" || !s.NeedsFallback(t) {
+		return reason
 	}
 	began := s.Run
 	if s.Continued { // its checkpoint is older

@@ -35,6 +35,7 @@ func (c *comparer) describeRun() (deps.Run, deps.Files) {
 	disk := c.run.disk()
 	return deps.Run{
 		Tasks: tasks, Sets: e.history.Sets, Writers: e.writers, Scope: scope, Accept: e.opts.Accept, Contents: disk.Contents,
+		Inline:   e.opts.Command.Args,
 		IsItem:   func(name string) bool { return items()[xxh3.HashString(name)] },
 		IsOutput: e.fallback.Origins.IsUntracedOutput,
 	}, disk

@@ -15,6 +15,7 @@ import (
 	"iter"
 	"path/filepath"
 
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/resume/journal"
@@ -62,6 +63,8 @@ type Options struct {
 	Removals   *removals.Log
 	// OnCopied gets the number of edited files that have been copied aside so far. It may be nil.
 	OnCopied func(count int)
+	// Baseline has the variables of the successes that have recorded none. It may be nil.
+	Baseline *envvar.Snapshot
 	// Origin is that of the working directory, or "".
 	Origin string
 	// Fetch, if it is set, has files compared by their content. Unless the state is intact and knows the command's record, Fetch writes

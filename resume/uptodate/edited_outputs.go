@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/sheaf/schemes"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
@@ -34,7 +35,7 @@ func (o *recordedOutputs) add(s *journal.TaskRecord) { o.addFrom(s, "") }
 
 // addFrom adds a record of a command that ran in workDir, which is "" for the present one.
 func (o *recordedOutputs) addFrom(s *journal.TaskRecord, workDir string) {
-	if o.run.opts.Bucket != nil || len(s.Outputs) == 0 {
+	if len(s.Outputs) == 0 {
 		return
 	}
 	items := make([]uint64, len(s.Members))
@@ -62,7 +63,7 @@ func (o *recordedOutputs) addFrom(s *journal.TaskRecord, workDir string) {
 }
 
 func (o *recordedOutputs) hashItem(workDir, item string) uint64 {
-	if !filepath.IsAbs(item) {
+	if !filepath.IsAbs(item) && !schemes.IsBucket(item) {
 		item = filepath.Join(cmp.Or(workDir, o.run.paths.Scope.Dir), item)
 	}
 	return xxh3.HashString(filepath.Clean(item))
@@ -73,7 +74,11 @@ func (o *recordedOutputs) hashItem(workDir, item string) uint64 {
 // the file.
 func (o *recordedOutputs) find(name string, items []string) (isRecorded, isEdited bool) {
 	hash, out := xxh3.HashString(name), o.run.out
-	version, digest := out.version(name), digestOutput(out, name)
+	version := out.version(name)
+	if version == 0 && o.run.opts.Bucket != nil {
+		return false, false
+	}
+	digest := digestOutput(out, name)
 	isLeftIn := func(state uint64) bool {
 		writers, ok := o.states[deps.Mix(hash, state)]
 		isWriter := func(item string) bool { return slices.Contains(writers, o.hashItem("", item)) }

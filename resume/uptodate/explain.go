@@ -83,7 +83,8 @@ func (e *Earlier) explain(number int, s *journal.TaskRecord) *Provenance {
 	}
 	p.Started = time.Unix(0, s.Run)
 	r := e.newRun(plan)
-	c := &comparer{run: r, earlier: e, list: newItemList(r, e), fallback: e.fallback, originals: newOriginals(r)}
+	c := &comparer{run: r, earlier: e, list: newItemList(r, e), fallback: e.fallback, originals: newOriginals(r),
+		variables: newVariables(r, h)}
 	changes := []string{s.Reason}
 	if s.Outdated || s.FormerParts != 0 {
 		changes = append(changes, cmp.Or(h.Changed, "the command changed"))

@@ -1,7 +1,9 @@
 package uptodate
 
 import (
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/zeebo/xxh3"
@@ -91,10 +93,15 @@ func (o *outputSet) hasMovedUp(s *journal.TaskRecord, name string) bool {
 	return false
 }
 
-// isStillNeeded reports whether an output of a void success stays without a warning.
+// isStillNeeded reports whether an output of a void success stays without a warning, unless its items have been redone.
 func (o *outputSet) isStillNeeded(s *journal.TaskRecord, name string) bool {
+	return o.isInUse(s, name) || s.OnlyCopies || o.run.opts.OnlyCopies.Has(name)
+}
+
+// isInUse reports whether an output of a void success stays in any case.
+func (o *outputSet) isInUse(s *journal.TaskRecord, name string) bool {
 	isRecord := strings.HasPrefix(name, workdir.StateDir+"/")
-	return isRecord || o.hasMovedUp(s, name) || o.run.isIgnoredOutput(name) || o.run.out.isItem(name) || o.run.opts.OnlyCopies.Has(name)
+	return isRecord || o.hasMovedUp(s, name) || o.run.isIgnoredOutput(name) || o.run.out.isItem(name)
 }
 
 // handleLeftovers implements [Recorder.HandleLeftovers].
@@ -110,8 +117,17 @@ func (o *outputSet) handleLeftovers() {
 	out, pruner := o.run.out, newPruner(o.run)
 	var ofFailed examples
 	hasFailed := func(m *journal.Member) bool { return failed[xxh3.HashString(m.Name)] > 0 }
+	isListed := func(m *journal.Member) bool { _, found := failed[xxh3.HashString(m.Name)]; return found }
+	isCutWhole := o.run.plan.hasPieces() && !slices.ContainsFunc(slices.Collect(maps.Values(failed)), func(n int) bool { return n > 0 })
 	o.visitLeftovers(&h, func(s *journal.TaskRecord, i int) bool { // first, because several successes may have versions of one output
-		return !s.AnyMember(hasFailed) && !o.isStillNeeded(s, s.Outputs[i]) && pruner.add(s, i, s.Versions[i], h.Runs)
+		switch name := s.Outputs[i]; {
+		case s.AnyMember(hasFailed), o.isInUse(s, name):
+			return false
+		case s.Redone && (isCutWhole || !o.run.plan.hasPieces() && s.AnyMember(isListed)):
+			return pruner.add(s, i, s.Versions[i], h.Runs)
+		default:
+			return o.run.opts.Prune && !o.isStillNeeded(s, name) && pruner.add(s, i, s.Versions[i], h.Runs)
+		}
 	})
 	o.visitLeftovers(&h, func(s *journal.TaskRecord, i int) bool {
 		if name := s.Outputs[i]; s.AnyMember(hasFailed) {

@@ -14,7 +14,7 @@ import (
 // otherOutReason stays with a pinned success that has yielded its outputs, even if it gets its former number back.
 const otherOutReason = "its number or its {out} changed"
 
-// Err returns an error if files of {out} stay missing or out of date, because their tasks do not run on what they have edited.
+// Err returns an error if results stay missing or out of date, because their tasks do not run on what they have edited.
 func (p *Progress) Err() error {
 	if p.outdated.count == 0 {
 		if p.run.opts.Command.OutDir != "" && slices.Contains(p.states, Withheld) { // a warning has the remedy
@@ -27,17 +27,16 @@ func (p *Progress) Err() error {
 		repeat = "restore the originals of those files"
 	}
 	return errors.New(p.outdated.appendTo(nil,
-		"the outputs of %s are missing or out of date, but their tasks have edited files\n"+
-			"to keep the outputs as they are, add -accept; to run the tasks again, "+repeat, "item")[0])
+		"the results of %s are missing or out of date, but their tasks have edited files\n"+
+			"to keep the results as they are, add -accept; to run the tasks again, "+repeat, "item")[0])
 }
 
-// leavesOutdated reports whether the pin of a success leaves a file of {out} missing or out of date. item is one of those that are done.
+// leavesOutdated reports whether the pin of a success leaves its results missing or out of date. item is one of those that are done.
 func (r *revision) leavesOutdated(c *candidate, item int) bool {
 	if r.run.opts.Mode != Resume || r.run.opts.Accept {
 		return false
 	}
-	hasOutputs := len(c.Outputs) > 0 || r.run.plan.Batches && r.run.opts.Command.OutDir != "" // a batch may have yielded them
-	return (c.isHeldByPin && hasOutputs || c.Reason == otherOutReason || r.hasOtherOut(c, item)) && r.hasEdited(c)
+	return (c.isHeldByPin && !c.isShared || c.Reason == otherOutReason || r.hasOtherOut(c, item)) && r.hasEdited(c)
 }
 
 // hasOtherOut reports whether the {out} of a pinned task would have another name or number now.
@@ -61,7 +60,7 @@ func (r *revision) hasEdited(c *candidate) bool {
 
 // formerPartsOfPin returns the FormerParts of a success that stays. With them, undoing an edit of the command ends the failure.
 func (r *revision) formerPartsOfPin(c *candidate) deps.SetID {
-	if !c.isHeldByPin || r.run.opts.Command.OutDir == "" || c.decoded == nil || r.run.opts.Accept {
+	if !c.isHeldByPin || c.decoded == nil || r.run.opts.Accept {
 		return 0
 	}
 	return r.compare.former.update(c.FormerParts)

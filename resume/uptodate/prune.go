@@ -40,18 +40,19 @@ func newPruner(r *run) *pruner {
 		mayExist: func(item string) bool { return check()(item) }}
 }
 
-// add selects the output of a success with an index, if -prune asks for that and it is as its task left it, in one of some runs. It
-// reports whether it did.
+// add selects the output of a success with an index, if it is as its task left it, in one of some runs. It reports
+// whether it did.
 func (p *pruner) add(s *journal.TaskRecord, i int, version uint64, runs []journal.Period) bool {
 	out, name := p.run.out, s.Outputs[i]
-	if !p.run.opts.Prune || version == 0 || out.version(name) != version || !out.isFromRuns(name, runs) {
+	if version == 0 || out.version(name) != version || !out.isFromRuns(name, runs) {
 		return false
 	}
 	if digest := s.Digest(i); digest != 0 && !isLink(out.label(name)) && digestOutput(out, name) != digest {
 		return false
 	}
 	p.names = append(p.names, name)
-	if p.doubtsAll || p.mayBeMovedItem(s, out.label(name)) {
+	isOfStdin := p.run.plan.hasPieces() && p.run.plan.Items > 0 && strings.HasPrefix(p.run.plan.Name(0), "stdin.") // that data is gone
+	if p.doubtsAll || isOfStdin || s.OnlyCopies || p.run.opts.OnlyCopies.Has(name) || p.mayBeMovedItem(s, out.label(name)) {
 		p.doubtful[name] = true
 	}
 	for _, m := range s.Members {
@@ -78,9 +79,11 @@ func (p *pruner) mayBeMovedItem(s *journal.TaskRecord, path string) bool {
 func (p *pruner) setDoubtfulAside() (kept []string) {
 	dir := move.NewAside(".", move.Pruned)
 	p.names = slices.DeleteFunc(p.names, func(name string) bool {
-		stays := p.doubtful[name] && dir.Move(p.run.out.label(name), name) != nil
+		stays := p.doubtful[name] && (p.run.opts.Bucket != nil || dir.Move(p.run.out.label(name), name) != nil)
 		if stays {
 			kept = append(kept, name)
+		} else if p.doubtful[name] {
+			p.run.opts.OnlyCopies.Remove(name)
 		}
 		return stays
 	})
@@ -140,10 +143,14 @@ func (p *pruner) remove() (kept []string) {
 	unmoved := p.setDoubtfulAside()
 	kept, err := p.run.out.remove(p.names)
 	if err != nil {
-		p.run.pruneErr = fmt.Errorf("-prune: %s", phrase.WithHint(err))
+		p.run.pruneErr = fmt.Errorf("remove former outputs: %s", phrase.WithHint(err))
 	}
-	if removed := len(p.names) + len(unmoved) - len(p.doubtful) - len(kept); removed > 0 && !p.run.opts.Quiet {
+	switch removed := len(p.names) + len(unmoved) - len(p.doubtful) - len(kept); {
+	case removed == 0, p.run.opts.Quiet:
+	case p.run.opts.Prune:
 		p.run.opts.Notify("-prune removed " + phrase.Count(removed, "file"))
+	default:
+		p.run.opts.Notify("removed " + phrase.Count(removed, "former output") + " that repeated items no longer write")
 	}
 	return append(kept, unmoved...)
 }

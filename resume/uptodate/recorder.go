@@ -21,6 +21,7 @@ import (
 
 // Recorder appends the successes of a run to its journal. If that cannot be written, the run continues with a warning.
 type Recorder struct {
+	variables uint64 // the ID of those of this run
 	run       *run
 	log       *journal.Appender
 	stdout    *journal.StdoutStore
@@ -164,7 +165,7 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	plan, out := r.run.plan, r.run.out
 	trace := r.traces.localTrace(result.Trace, result.Outputs)
 	s := &journal.TaskRecord{Signature: plan.signature(int(result.Units[0])), Outputs: result.Outputs, Continued: result.Continued,
-		Run: r.run.started, OnlyCopies: len(r.originals.findConsumed(trace)) > 0}
+		Run: r.run.started, Variables: r.variables, OnlyCopies: len(r.originals.findConsumed(trace)) > 0}
 	defer r.originals.flush()
 	pinned := r.noteOriginals(result.Units, trace) // before the items are cut from the trace
 	for item := range plan.items(result.Units) {

@@ -84,10 +84,12 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 	}
 	var missing examples
 	for _, path := range verdict.MissingShared {
-		missing.add(path)
+		if !opts.Accept {
+			missing.add(path)
+		}
 	}
 	w := missing.appendTo(f.warnings, "cannot find %s that finished tasks have added to\n"+
-		"to get their part back, "+phrase.RemedyNoResume+"; if it does not matter, add -ignore PATH", "file")
+		"to get their part back, "+phrase.RemedyRerun, "file")
 	w = f.cannotRunAgain.appendTo(w, "cannot repeat %s that tasks deleted or emptied", "item")
 	hint := "touch these files or " + phrase.RemedyNoResume
 	if c.earlier.contents != nil {

@@ -23,6 +23,7 @@ type revision struct {
 
 	batcher   *batcher        // nil unless the plan has batches
 	restamper *deps.Restamper // nil without Accept
+	missing   []string        // see deps.Verdict.MissingShared
 }
 
 func (r *revision) reviseAll(verdict deps.Verdict) {
@@ -33,7 +34,7 @@ func (r *revision) reviseAll(verdict deps.Verdict) {
 			lost: map[uint64]int32{}}
 	}
 	if r.run.opts.Accept {
-		r.restamper = deps.NewRestamper(r.run.disk(), h.Sets, r.findNamed)
+		r.restamper, r.missing = deps.NewRestamper(r.run.disk(), h.Sets, r.findNamed), verdict.MissingShared
 	}
 	hasVoid := false
 	r.earlier.visitTasks(r.next.keepName, func(number int, s *journal.TaskRecord) {
@@ -73,6 +74,7 @@ type candidate struct {
 	stale   string      // why it no longer counts for any member, or ""
 
 	isHeldByPin bool // its files or its command have changed, but it is pinned
+	isShared    bool // the change is that of its item, which the tasks of other combinations edit too
 }
 
 // revise handles a success that counted in the earlier run, or was held. difference is that of its trace.
@@ -111,6 +113,8 @@ func (r *revision) revise(s *journal.TaskRecord, difference deps.Difference) {
 	}
 
 	c.stale = cmp.Or(r.compare.compareCommand(s, t), difference.String())
+	c.isShared = r.run.plan.Combination != nil && c.stale == difference.String() &&
+		s.AnyMember(func(m *journal.Member) bool { return slices.Contains(r.compare.itemPaths(m.Name), difference.Path) })
 	done := r.doneMembers(c)
 	repeats := !slices.Contains(done, true)
 	if !repeats || !s.Held { // otherwise its items are as unfinished as the earlier run has left them
@@ -118,6 +122,7 @@ func (r *revision) revise(s *journal.TaskRecord, difference deps.Difference) {
 	}
 	if repeats {
 		s.Due = !r.hold(c)
+		s.Redone = !slices.Contains(c.items, -1)
 		r.next.void(s)
 		return
 	}
@@ -125,6 +130,9 @@ func (r *revision) revise(s *journal.TaskRecord, difference deps.Difference) {
 	s.Outdated, s.Held = s.Outdated || hasOtherParts && s.FormerParts == 0, false
 	if r.run.opts.Accept {
 		r.accept(c)
+	}
+	if r.run.opts.Command.Inherits && (c.stale == "" || r.run.opts.Accept) {
+		s.Variables = r.compare.variables.present.ID
 	}
 	r.keep(c, done)
 }

@@ -1,6 +1,7 @@
 package uptodate
 
 import (
+	"regexp"
 	"slices"
 	"time"
 
@@ -22,15 +23,17 @@ const (
 
 // rewrite writes a new journal with what is still needed of the earlier one. The recorder then appends to it.
 type rewrite struct {
-	run      *run
-	earlier  *Earlier
-	list     *itemList
-	products map[string][]untraced.Product
-	recorder *Recorder
-	outputs  *outputSet
+	run       *run
+	earlier   *Earlier
+	list      *itemList
+	products  map[string][]untraced.Product
+	recorder  *Recorder
+	outputs   *outputSet
+	variables *variables
 
 	draft journal.Draft
 
+	pieces   map[string]bool   // the labels of those in the list, once they are needed
 	unlisted int               // successes of items that the list lacks
 	voided   map[uint64]uint64 // the versions of the outputs of void successes, by the hashes of their names
 }
@@ -39,7 +42,7 @@ type rewrite struct {
 func beginRewrite(c *comparer, rec *Recorder, head journal.Header, states []State, parts []*journal.Part) (_ *rewrite, err error) {
 	r, mode := c.run, c.run.opts.Mode
 	w := &rewrite{run: r, earlier: c.earlier, list: c.list, products: c.fallback.Products, recorder: rec, outputs: rec.outputs,
-		voided: map[uint64]uint64{}}
+		variables: c.variables, voided: map[uint64]uint64{}}
 	w.outputs.counting = map[uint64]bool{}
 	discardsStdout := mode == All || (mode == Resume && c.change.all != "" && !r.opts.holdsSuccesses())
 	if head.Generation, err = rec.stdout.Open(r.dir, &c.earlier.history, discardsStdout, r.opts.DryRun); err != nil {
@@ -65,6 +68,7 @@ func beginRewrite(c *comparer, rec *Recorder, head journal.Header, states []Stat
 		w.put(p)
 	}
 	w.put(&journal.Part{})
+	w.put(c.variables.present)
 	return w, nil
 }
 
@@ -98,6 +102,9 @@ func (w *rewrite) carry(s *journal.TaskRecord, t *deps.Trace) {
 	}
 	if t != nil {
 		w.carryTrace(s, t)
+	}
+	if entry := w.variables.takeEntry(s.Variables); entry != nil {
+		w.put(entry)
 	}
 	w.put(s)
 }
@@ -136,6 +143,9 @@ func (w *rewrite) keepUnlisted(s *journal.TaskRecord, t *deps.Trace) {
 	leavesSpace := stdout.Limit-s.Stdout.Size > journal.MaxStdoutBytes/2 // for the stdout of listed items
 	fits := s.Stdout.Size == 0 || (omitted && leavesSpace)
 	switch {
+	case len(s.Outputs) > 0 && s.AnyMember(w.isCutAnew):
+		s.Redone = true
+		w.void(s)
 	case all && !mustNotRepeat && len(s.Outputs) == 0:
 	case len(s.Outputs) > 0 && !omitted && !s.IsPinned(), !fits && !mustNotRepeat:
 		w.void(s)
@@ -151,6 +161,31 @@ func (w *rewrite) keepUnlisted(s *journal.TaskRecord, t *deps.Trace) {
 		}
 		w.carry(s, t)
 	}
+}
+
+// pieceNumber matches what may be the number in the name of a piece. The name of its file may have such digits too.
+var pieceNumber = regexp.MustCompile(`\.\d{6}`)
+
+// isCutAnew reports whether a piece that the list lacks is of a file that has other pieces there. In a plain run, a piece that has merely
+// changed is repeated like any item.
+func (w *rewrite) isCutAnew(m *journal.Member) bool {
+	plan := w.run.plan
+	if !plan.hasPieces() {
+		return false
+	}
+	if w.pieces == nil {
+		w.pieces = map[string]bool{}
+		for item := range plan.Items {
+			w.pieces[plan.label(plan.Name(item))] = true
+		}
+	}
+	label := plan.label(m.Name)
+	if w.pieces[label] {
+		return w.run.opts.Mode != All
+	}
+	return slices.ContainsFunc(pieceNumber.FindAllStringIndex(label, -1), func(at []int) bool {
+		return w.pieces[label[:at[0]]+".000000"+label[at[1]:]]
+	})
 }
 
 // keepVoid keeps what is still needed of a success that was void before. It ignores others.
@@ -187,11 +222,11 @@ func (w *rewrite) mayExist(m *journal.Member) bool {
 }
 
 // void keeps the names of a success's outputs with the items that they belong to, and those of its unlisted items, which explain the files
-// that their tasks wrote. Only copies are forgotten, so that they never count as leftovers.
+// that their tasks wrote. Only copies are forgotten unless they are Redone, so that -prune never finds them.
 func (w *rewrite) void(s *journal.TaskRecord) {
-	v := journal.TaskRecord{Void: true, Due: s.Due, Trace: w.remainingOutputs(s)}
+	v := journal.TaskRecord{Void: true, Due: s.Due, Redone: s.Redone, Trace: w.remainingOutputs(s)}
 	w.recorder.recorded.add(s)
-	if !s.HasOnlyCopies() {
+	if v.OnlyCopies = s.Redone && s.HasOnlyCopies(); s.Redone || !s.HasOnlyCopies() {
 		versions := outputVersions(w.run.out, s)
 		for i, name := range s.Outputs {
 			hash := xxh3.HashString(name)

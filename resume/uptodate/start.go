@@ -34,12 +34,16 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	c := newComparer(r, e, list, command)
 	p.startsOver = e.opts.Mode == All || e.opts.Rerun || !h.Exists() || command.change.all != "" || c.hasStaleCheckpoints()
 	verdict := c.checkTraces()
+	if err := c.findDoubt(verdict); err != nil {
+		return nil, nil, err
+	}
 
 	r.started = netfs.Boundary()
 	if p.startsOver {
 		p.since = r.started
 	}
 	rec := newRecorder(r, c.originals, command.watched, e.stdoutLimit)
+	rec.variables = c.variables.present.ID
 	rec.products.Follow(e.fallback)
 	p.stdout = rec.stdout
 	head := nextHeader(h, p, command.change)

@@ -197,8 +197,6 @@ func TestSharedFile(t *testing.T) {
 	f.wantResume("b.txt ", `"b.txt" changed`)
 	f.write("all", "edited")
 	f.wantResume("", "")
-	f.check(os.Remove("all"))
-	f.wantResume("", `have added to: "all"`)
 }
 
 // TestChangedFile changes a file that no task has read.

@@ -33,15 +33,17 @@ const (
 
 	// Machine directories never count.
 	Machine
-	// System directories do not count, except for the programs that tasks execute.
+	// System directories do not count, except for the programs that tasks execute and the files that they read.
 	System
+	// MachineState is for the system files that do not count even if tasks read them. They change although no program was upgraded.
+	MachineState
 	// Exception directories count, although they are below one of the above.
 	Exception
 	// Credential paths are below the home.
 	Credential
 	// Anywhere is for names in any directory. In this and the next two columns, a * stands for any characters.
 	Anywhere
-	// CacheDir is for names of directories. The programs that tasks execute in them count.
+	// CacheDir is for names of directories. The programs that tasks execute in them count, and the files that they read.
 	CacheDir
 	// Temporary is for names in a temporary directory.
 	Temporary
@@ -66,9 +68,17 @@ var table = []struct {
 	{CacheMarker, []string{"CACHEDIR.TAG"}},
 	{Machine, []string{"/proc", "/sys", "/dev", "/run"}},
 	{System, []string{"/usr", "/bin", "/sbin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/var/cache"}},
+	{MachineState, []string{
+		"/var/cache", "/usr/lib/locale", "/usr/share/locale", "/usr/share/locale-langpack", "/etc/locale.alias",
+		"/etc/ld.so.cache", "/etc/ld.so.conf", "/etc/ld.so.conf.d", "/etc/ld.so.preload",
+		"/etc/passwd", "/etc/group", "/etc/shadow", "/etc/subuid", "/etc/subgid", "/etc/nsswitch.conf",
+		"/etc/hosts", "/etc/hostname", "/etc/host.conf", "/etc/gai.conf", "/etc/resolv.conf", "/etc/machine-id", "/etc/mtab",
+		"/etc/ssl", "/etc/pki", "/etc/ca-certificates", "/usr/lib/ssl", "/usr/share/ca-certificates", "/etc/ssh", "/etc/krb5.keytab",
+	}},
 	{Exception, []string{"/usr/local", "/run/media", "/dev/shm"}},
 	{Credential, []string{
 		".ssh", ".aws", ".netrc", ".config/gcloud", ".kube", ".pgpass", ".my.cnf", ".git-credentials", ".docker/config.json",
+		".cache/huggingface/token", ".cache/huggingface/stored_tokens",
 	}},
 	{Anywhere, []string{"__pycache__*", "krb5cc_*", workdir.ReservedPrefix + "*"}},
 	{CacheDir, []string{".*cache"}},

@@ -59,7 +59,7 @@ type Task struct {
 	Held bool
 	// Returned says that runs without its items have followed it.
 	Returned bool
-	// Repeats reports whether it runs again for a reason outside its trace. It is called only if another task has read its outputs.
+	// Repeats reports whether it runs again for a reason outside its trace. It is called only where that matters.
 	Repeats func() bool
 }
 
@@ -73,6 +73,8 @@ type Run struct {
 	Accept bool
 	// Contents are those of the Files, or nil. With them, the directory may be a clone without the untracked files.
 	Contents *Contents
+	// Inline has texts that may be Python code of all tasks, although their traces lack them.
+	Inline []string
 	// IsItem reports whether a path is or was an item.
 	IsItem func(path string) bool
 	// IsOutput reports whether a task without a trace is known to have written a path.
@@ -85,12 +87,14 @@ type Verdict struct {
 	Differences map[int]Difference
 	// MissingShared has the shared files that are gone, and to which tasks without a difference have contributed.
 	MissingShared []string
+	// MissingParts has those of them that some task has not simply overwritten.
+	MissingParts []string
 }
 
-// Check compares the record of a run with the present files.
+// Check compares the record of a run with the present files. It reads the user's Python code itself.
 func Check(run Run, files Files) Verdict {
 	c := newChecker(run, files)
-	differences, shared := map[int]Difference{}, map[string][]int{}
+	differences, shared, hasParts := map[int]Difference{}, map[string][]int{}, map[string]bool{}
 	var repeated []int
 	for task := range run.Tasks {
 		if task.Trace == nil {
@@ -104,8 +108,9 @@ func Check(run Run, files Files) Verdict {
 			continue
 		}
 		for _, a := range task.Trace.Accesses {
-			if a.IsWritten() && c.isMissingShared(a) {
+			if a.IsWritten() && c.isMissingShared(a) && !task.Repeats() {
 				shared[a.Path] = append(shared[a.Path], task.Number)
+				hasParts[a.Path] = hasParts[a.Path] || !a.IsFromNothing()
 			}
 		}
 	}
@@ -113,15 +118,17 @@ func Check(run Run, files Files) Verdict {
 	maps.DeleteFunc(shared, func(_ string, tasks []int) bool {
 		return !slices.ContainsFunc(tasks, func(task int) bool { return differences[task].Cause == 0 })
 	})
-	return Verdict{differences, slices.Sorted(maps.Keys(shared))}
+	missing := slices.Sorted(maps.Keys(shared))
+	return Verdict{differences, missing, slices.DeleteFunc(slices.Clone(missing), func(path string) bool { return !hasParts[path] })}
 }
 
-// Explain returns the inputs that one task of a run has opened, and all its differences.
+// Explain returns the inputs that one task of a run has opened, without the system's many files, and all its differences.
 func Explain(run Run, files Files, task Task) (inputs []string, differences []Difference) {
 	c := newChecker(run, files)
 	for a := range task.Trace.All(run.Sets) {
 		role := c.findRole(task, a, c.Writers.find(a.Path))
-		if a.Use&(Opened|Executed) != 0 && a.Stamp.Kind.IsFile() && (role == InputRole || role == OutputRole && !a.IsWritten()) {
+		isListed := a.Use&(Opened|Executed) != 0 && (a.Use&Executed != 0 || !run.Scope.isSystem(a.Path) || run.Scope.Counts(a.Path, 0))
+		if isListed && a.Stamp.Kind.IsFile() && (role == InputRole || role == OutputRole && !a.IsWritten()) {
 			inputs = append(inputs, a.Path)
 		}
 		differences = append(differences, c.compareAccesses(task, []Access{a}))
@@ -135,13 +142,14 @@ func Explain(run Run, files Files, task Task) (inputs []string, differences []Di
 func newChecker(run Run, files Files) *checker {
 	return &checker{Run: run, files: files, stamps: map[stampKey]Stamp{}, programs: map[string]string{}, sets: map[SetID]*setState{},
 		listings: map[listingKey]*listingChanges{}, names: map[string][]Access{}, readers: map[int][]reader{},
-		openedItems: map[listingKey][]string{}}
+		openedItems: map[listingKey][]string{}, python: NewPythonCode(run.Scope, run.Inline)}
 }
 
 // checker compares each shared set and each listing once.
 type checker struct {
 	Run
 	files    Files
+	python   *PythonCode
 	stamps   map[stampKey]Stamp
 	programs map[string]string
 	sets     map[SetID]*setState

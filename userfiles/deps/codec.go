@@ -9,9 +9,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// An encoded trace is its version, a byte of flags, Host, Gap, and then the lists Accesses, Shared, Listings, Sets and Calls. Lists and
-// strings begin with their length as a uvarint. A path is the length of the prefix that it shares with the previous one, and
-// the rest. Host and Calls are left out if they are empty. Calls has each trace as a string.
+// An encoded trace is its version, a byte of flags, Host, Connection, Gap, and then the lists Accesses, Shared, Listings, Sets and Calls.
+// Lists and strings begin with their length as a uvarint. A path is the length of the prefix that it shares with the previous one,
+// and the rest. Host, Connection and Calls are left out if they are empty. Calls has each trace as a string.
 //
 // An access is its path, the low byte of its Use, and its stamp. A stamp is a byte with its Kind and Mode, and any hashes.
 // If that byte has hasFacts, the high byte of the Use and Before follow. Otherwise the Use is that of 0.4.0; see verdicts.go.
@@ -22,6 +22,7 @@ const (
 	flagHost
 	flagMinor
 	flagUsed // the accesses have the fact Used
+	flagConnection
 )
 
 // flagOptional shares a byte of a listing with Python.
@@ -44,6 +45,10 @@ func (t *Trace) Encode() []byte {
 	b := []byte{traceVersion, boolByte(t.Aborted)*flagAborted | boolByte(t.Host != "")*flagHost | boolByte(t.Minor)*flagMinor | flagUsed}
 	if t.Host != "" {
 		b = appendString(b, t.Host)
+	}
+	if t.Connection != "" {
+		b[1] |= flagConnection
+		b = appendString(b, t.Connection)
 	}
 	b = AppendSet(appendString(b, t.Gap), t.Accesses)
 	b = binary.AppendUvarint(b, uint64(len(t.Shared)))
@@ -143,6 +148,9 @@ func (d *decoder) trace() *Trace {
 	t := &Trace{Aborted: flags&flagAborted != 0, Minor: flags&flagMinor != 0}
 	if flags&flagHost != 0 {
 		t.Host = d.string()
+	}
+	if flags&flagConnection != 0 {
+		t.Connection = d.string()
 	}
 	t.Gap, t.Accesses = d.string(), d.set()
 	if flags&flagUsed == 0 {

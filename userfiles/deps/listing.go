@@ -16,6 +16,7 @@ type listingKey struct {
 // listingChanges has the names that a directory has gained or lost since it was listed, without outputs and ignored paths.
 type listingChanges struct {
 	items, others nameChanges
+	appeared      wanted // of the others
 }
 
 // nameChanges keeps the first change of each class that the rules distinguish.
@@ -61,6 +62,14 @@ func (c *checker) compareListing(task Task, l Listing) Difference {
 		return Difference{}
 	}
 	changes := c.listingChanges(l)
+	if l.Python {
+		if name := c.python.find(changes.appeared, task.Trace, c.Sets, task.Items); name != "" {
+			return Difference{Path: name, Cause: Appeared}
+		}
+	}
+	if IsPackageDir(l.Dir) { // installing any package changes it
+		return Difference{}
+	}
 	if d := changes.others.find(l); d.Cause != 0 && !c.isProgramState(task, l.Dir) {
 		return d
 	}
@@ -82,7 +91,7 @@ func (c *checker) listingChanges(l Listing) *listingChanges {
 	if changes := c.listings[key]; changes != nil {
 		return changes
 	}
-	changes := &listingChanges{}
+	changes := &listingChanges{appeared: wanted{}}
 	c.listings[key] = changes
 	if !c.Scope.CountsListing(l.Dir) {
 		return changes
@@ -119,7 +128,9 @@ func (c *checker) addChange(changes *listingChanges, d Difference) {
 	case d.Cause == Appeared && c.Scope.omits(d.Path, c.stamp(Access{Path: d.Path})):
 	case d.Cause == Gone && c.stamp(Access{Path: d.Path}).Kind == Special: // the listings of 0.4.0 have pipes and sockets
 	case !c.IsOutput(d.Path):
-		changes.others.add(d, c.Contents != nil)
+		if changes.others.add(d, c.Contents != nil); d.Cause == Appeared {
+			changes.appeared.add(d.Path)
+		}
 	}
 }
 

@@ -9,6 +9,8 @@ const RequestMeta = "sheaf.trace"
 type Request struct {
 	Roots []string `json:"roots,omitempty"`
 	Own   []string `json:"own,omitempty"`
+	// System says that the tasks run on the machine that compares their traces, so that the system files which they read count.
+	System bool `json:"system,omitempty"`
 	// Facts is always set. Without it, a client of 0.9.0 writes traces in the weaker format of 0.4.0.
 	Facts bool `json:"facts,omitempty"`
 }

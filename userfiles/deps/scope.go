@@ -99,10 +99,11 @@ func (s *Scope) isCache(name string) bool {
 	return matchesAny(path.Base(name), toolpath.CacheDir.Names()) && !s.Counts(name+"/any", 0)
 }
 
-// IsHidden reports whether a path is a program's own state: it is in or below ~/.NAME, and neither Dir nor one of Roots leads there.
+// IsHidden reports whether a path is a program's own state: it is in a cache, or in or below ~/.NAME, and neither Dir nor one of Roots
+// leads there.
 func (s *Scope) IsHidden(name string) bool {
-	name, root := s.locate(name)
-	return s.Home != "" && root <= len(s.Home) && strings.HasPrefix(name, strings.TrimSuffix(s.Home, "/")+"/.")
+	absolute, root := s.locate(name)
+	return s.Home != "" && root <= len(s.Home) && strings.HasPrefix(absolute, strings.TrimSuffix(s.Home, "/")+"/.") || s.IsCached(name)
 }
 
 // IsWorthWarning reports whether the user should know that tasks share a file. A program's own state is not.
@@ -153,7 +154,12 @@ func IsVirtual(name string) bool {
 // CountsListing reports whether the names in a directory are compared.
 func (s *Scope) CountsListing(dir string) bool {
 	isOfAllPrograms := dir == sharedMemory && s.isSharedMemory(dir)
-	return s.Counts(dir, 0) && !s.isCache(dir) && !isOfAllPrograms && !pythonPackages.MatchString(dir)
+	return s.Counts(dir, 0) && !s.isCache(dir) && !isOfAllPrograms && (IsPackageDir(dir) || !pythonPackages.MatchString(dir))
+}
+
+// IsPackageDir reports whether Python's installers add packages to a directory.
+func IsPackageDir(dir string) bool {
+	return path.Base(dir) == "site-packages" || path.Base(dir) == "dist-packages"
 }
 
 // IsIgnored reports whether one of the user's globs matches a path or a directory above it.

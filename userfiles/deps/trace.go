@@ -32,8 +32,8 @@ const (
 	// appending are no use.
 	Used
 	Intact        // it has changed, but has the same bytes
-	InEnvironment // it is in an environment from which the task has executed a program, so it counts even in a cache
-	Optional      // it is one of several paths that the task's may stand for after a [Move], so it need not exist
+	InEnvironment // it counts even in a cache: the task has read it there, or has executed a program of its environment
+	Optional      // it need not exist: it is in a cache, or is one of several paths that the task's may stand for after a [Move]
 	// MayWrite has the uses after which a path is stamped again at the end of the task.
 	MayWrite = Updated | Appended | Truncated | Created | Removed | Replaced
 )
@@ -131,6 +131,8 @@ type Trace struct {
 
 	// Host, unless it is "", names the machine that has the files, because another one keeps the trace.
 	Host string
+	// Connection, unless it is "", is the address of the first server that the task has reached by TCP. See sheaf.DefaultReuseMeta.
+	Connection string
 }
 
 // IsEmpty reports whether nothing is known about the files of a task. t may be nil.

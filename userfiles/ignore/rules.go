@@ -4,6 +4,8 @@ package ignore
 import (
 	"io/fs"
 	"os"
+	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -86,7 +88,31 @@ func (r *Rules) Excludes(name string, info fs.FileInfo) bool {
 	if info.Name() == ".git" || sheaf.IsCache(info.Name()) {
 		return true
 	}
-	return r.matches(name, info.IsDir()) || (info.IsDir() && IsToolDir(name))
+	return r.IsPrivate(name, info.IsDir()) || (info.IsDir() && IsToolDir(name))
+}
+
+// IsPrivate reports whether a file is ignored, or is hidden and not listed as !NAME in .sheafignore. Most hidden files are settings, and
+// many have credentials.
+func (r *Rules) IsPrivate(name string, isDir bool) bool {
+	return r.matches(name, isDir) || strings.HasPrefix(filepath.Base(name), ".") && !r.isListed(name, isDir)
+}
+
+func (r *Rules) isListed(name string, isDir bool) bool {
+	p := r.relative(name)
+	if isDir {
+		p += "/"
+	}
+	match := r.own.MatchDetail(p)
+	return match.Negate && strings.HasPrefix(path.Base(strings.TrimPrefix(match.Pattern, "!")), ".") // !* names nothing
+}
+
+// TrackedPrivate returns the paths below a directory that its repository tracks although they are ignored or hidden. They are
+// slash-separated and relative to the directory. If Git is missing or fails, there are none.
+func TrackedPrivate(dir string) []string {
+	cmd := exec.Command("git", "ls-files", "-z", "--cached", "--ignored", "--exclude-standard", "--exclude=.*")
+	cmd.Dir = dir
+	out, _ := cmd.Output()
+	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 })
 }
 
 // Forbids reports whether .sheafignore excludes a file or one of its directories. Unlike .gitignore, it has no exceptions.

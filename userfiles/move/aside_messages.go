@@ -17,7 +17,7 @@ const maxQuietBytes = 1 << 30
 var reportFormats = map[Reason]string{
 	Edited:    "outputs have replaced files that their items had not left so: %s\nthose are kept in %s: remove what you do not need",
 	Originals: "tasks run again on files that they have already edited: %s\ncopies are kept in %s: remove what you do not need",
-	Pruned: "-prune has moved outputs aside that may be all that is left of their items: %s\n" +
+	Pruned: "former outputs have moved aside, because they may be all that is left of their items: %s\n" +
 		"they are kept in %s: remove what you do not need",
 	Removed: "files were removed or replaced on the host, so your versions have moved aside: %s\n" +
 		"they are kept in %s: remove what you do not need",

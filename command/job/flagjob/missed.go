@@ -30,8 +30,8 @@ type Missed struct {
 // NewMissed returns an empty Missed for a job of the file that was loaded.
 func (b *Builder) NewMissed(job *sheaf.Job) *Missed {
 	m := &Missed{dir: b.dir, job: job, paths: map[string]bool{}}
-	m.Unlisted = m.addUnlisted
-	m.Absent = func(name string) { m.add(name, true) }
+	m.Unlisted = func(name string, l deps.Listing, failed bool) bool { m.addUnlisted(name, l, failed); return false }
+	m.Absent = func(name string) bool { m.add(name, true); return false } // the job runs again with the file
 	m.Names = func(dir string) []string {
 		if !m.isBeside(dir) {
 			return nil

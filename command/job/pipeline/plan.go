@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -109,13 +110,13 @@ func (p *Pipeline) countPartitions(ctx context.Context, job sheaf.Job) (r partit
 		if line.From == "" && r.Run == 0 {
 			r.Reason = strings.Join(line.Reasons, "; ")
 		}
-		if line.From == "" || !job.Reuse || p.Rerun {
+		if line.From == "" || !job.Reuse || p.reruns(&job) {
 			r.Run += line.Last - line.First + 1
 		}
 		return nil
 	})
 	p.UI.WarnEscaped(total.Warnings...)
-	r.Partitions = total.Partitions
+	r.Partitions, r.Reason = total.Partitions, cmp.Or(p.Renewed[job.Name], r.Reason)
 	return r, err
 }
 

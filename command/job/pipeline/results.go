@@ -172,7 +172,7 @@ func (p *Pipeline) printOutcomes(ctx context.Context, conn *connection.Settings,
 
 // ExplainRerun returns why the first task of a run that was not reused has run again, or "" if that is not known.
 func (p *Pipeline) ExplainRerun(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) string {
-	if !job.Reuse || p.Rerun {
+	if !job.Reuse || p.reruns(job) {
 		return ""
 	}
 	state := sheaf.PartitionSucceeded

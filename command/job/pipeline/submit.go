@@ -30,10 +30,12 @@ type Pipeline struct {
 	Jobs   []*sheaf.Job // in topological order
 	// IsSingle means that the user sees the only job, and no pipeline. Its run may be one that exists, so it is never withdrawn.
 	IsSingle bool
-	ID       sheaf.RunID    // if set, that of a single job's run
-	Hold     bool           // leave the runs paused
-	Rerun    bool           // reuse nothing
-	Bucket   *bucket.Prefix // if set, it gets the outputs instead of a directory
+	ID       sheaf.RunID // if set, that of a single job's run
+	Hold     bool        // leave the runs paused
+	Rerun    bool        // reuse nothing
+	// Renewed has the reasons why single jobs reuse nothing, by their names.
+	Renewed map[string]string
+	Bucket  *bucket.Prefix // if set, it gets the outputs instead of a directory
 	// IsOwned means that the runs end with this command: it prints their logs, and does not wait for nodes to join.
 	IsOwned    bool
 	IsDetached bool             // nobody follows the runs
@@ -53,7 +55,8 @@ func (p *Pipeline) Submit(ctx context.Context, send func(context.Context, api.Su
 			p.Runs = append(p.Runs, run)
 			continue
 		}
-		req := api.SubmitRequest{ID: cmp.Or(p.ID, sheaf.NewRunID(job.Name)), Hold: p.Hold || !p.IsSingle, Rerun: p.Rerun, Job: p.pin(job)}
+		req := api.SubmitRequest{ID: cmp.Or(p.ID, sheaf.NewRunID(job.Name)), Hold: p.Hold || !p.IsSingle, Rerun: p.reruns(job),
+			Job: p.pin(job)}
 		err := p.checkPlacement(ctx, req.Job)
 		if err == nil {
 			var reply api.SubmitReply

@@ -9,7 +9,6 @@ import (
 
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
-	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // maxPrivateBytes is the size up to which each slot gets a writable copy of a path that the command or -with names.
@@ -21,20 +20,18 @@ type Builder struct {
 	// Single means that the command has no items. Its one task gets a writable copy of what it names, whatever the size.
 	Single bool
 
-	tree           *Tree
-	partitionPaths map[string]bool                // what the values of single partitions name; no part of the project
-	parents        map[string]bool                // directories that lead to an entry, as they are spelled
-	rules          []*ignore.Rules                // of the projects
-	siblings       map[string]map[string][]string // files that do not travel, by directory and by name without extension
-	linked         usage                          // of the directories that links of items lead to
-	journals       []string                       // ignored files with the name of a journal
+	tree     *Tree
+	parents  map[string]bool                // directories that lead to an entry, as they are spelled
+	siblings map[string]map[string][]string // files that do not travel, by directory and by name without extension
+	linked   usage                          // of the directories that links of items lead to
+	journals []string                       // ignored files with the name of a journal
 
 	environments, absolute phrase.Examples // what the command names, and what stays behind
 }
 
 // NewBuilder returns the builder of an empty tree.
 func NewBuilder(t *Tree) *Builder {
-	return &Builder{tree: t, partitionPaths: map[string]bool{}, parents: map[string]bool{},
+	return &Builder{tree: t, parents: map[string]bool{},
 		siblings: map[string]map[string][]string{}}
 }
 

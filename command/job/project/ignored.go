@@ -5,8 +5,8 @@ import (
 	"maps"
 	"math"
 	"os"
-	"os/exec"
 	"path"
+	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -18,32 +18,23 @@ import (
 // These bound the search of ignored directories, which may hold all the user's data.
 const maxIgnoredDirs, maxIgnoredEntries = 200, 10_000
 
+// hiddenName matches a path with a hidden element.
+var hiddenName = regexp.MustCompile(`(^|/)\.[^./]`)
+
 // result is a file that an earlier run has returned, or may have returned under another name.
 type result struct {
 	path string
 	info fs.FileInfo
 }
 
-// trackedIgnored returns the paths below a directory that its repository tracks although .gitignore matches them. If Git is missing or
-// fails, there are none: [Missed] then reports those that a task looks for.
-func (w *walker) trackedIgnored(dir string) (paths []string) {
-	cmd := exec.Command("git", "ls-files", "-z", "--cached", "--ignored", "--exclude-standard")
-	cmd.Dir = w.tree.Local(dir)
-	out, _ := cmd.Output()
-	for name := range strings.FieldsFuncSeq(string(out), func(r rune) bool { return r == 0 }) {
-		paths = append(paths, w.tree.PathOf(path.Join(dir, name)))
-	}
-	return paths
-}
-
-// addTracked adds the files and submodules that Git tracks although .gitignore matches them.
+// addTracked adds the files and submodules that Git tracks although they are ignored or hidden.
 func (w *walker) addTracked() error {
 	if !w.ignoredAny {
 		return nil
 	}
 	for i := 0; i < len(w.repositories); i++ { // adding a submodule extends the list
-		for _, p := range w.trackedIgnored(w.repositories[i]) {
-			if err := w.addTrackedPath(p); err != nil {
+		for _, name := range ignore.TrackedPrivate(w.tree.Local(w.repositories[i])) {
+			if err := w.addTrackedPath(w.tree.PathOf(path.Join(w.repositories[i], name))); err != nil {
 				return err
 			}
 		}
@@ -71,7 +62,7 @@ func (w *walker) addTrackedPath(p string) error {
 
 // isExcluded reports whether a path is no part of the project, because it is omitted or travels only to single partitions.
 func (w *walker) isExcluded(p string) bool {
-	return w.tree.omitted[p] || w.builder.partitionPaths[p]
+	return w.tree.omitted[p] || w.tree.partitionPaths[p]
 }
 
 func (w *walker) hasExcludedAncestor(p string) bool {
@@ -83,16 +74,24 @@ func (w *walker) hasExcludedAncestor(p string) bool {
 	return false
 }
 
-// searchIgnored adds the ignored directories without their content, breadth first, and finds the results in them.
+// searchIgnored adds the ignored directories without their content, breadth first, and finds the results in them. Hidden ones come last, and
+// are not added: a program would take an empty one for its settings.
 func (w *walker) searchIgnored() {
 	budget := maxIgnoredEntries
-	for i := 0; i < min(len(w.ignoredDirs), maxIgnoredDirs); i++ { // noteIgnored extends the list
-		dir := w.ignoredDirs[i]
+	for i := 0; i < maxIgnoredDirs && len(w.ignoredDirs)+len(w.hiddenDirs) > 0; i++ { // noteIgnored extends the lists
+		queue := &w.ignoredDirs
+		if len(*queue) == 0 {
+			queue = &w.hiddenDirs
+		}
+		dir := (*queue)[0]
+		*queue = (*queue)[1:]
 		f, err := os.Open(w.tree.Local(dir))
 		if err != nil {
 			continue
 		}
-		w.tree.dirs[dir] = true
+		if queue == &w.ignoredDirs {
+			w.tree.dirs[dir] = true
+		}
 		var list []fs.DirEntry
 		if budget > 0 && !w.rules.Forbids(w.tree.Local(dir), true) {
 			list, _ = f.ReadDir(budget) // as much as can be read
@@ -119,10 +118,11 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 		w.builder.journals = append(w.builder.journals, p)
 	}
 	switch name := w.tree.Local(p); {
+	case info.IsDir() && (ignore.IsToolDir(name) || ignore.IsSecret(name, info)):
+	case info.IsDir() && hiddenName.MatchString(strings.TrimPrefix(p, w.root+"/")):
+		w.hiddenDirs = append(w.hiddenDirs, p)
 	case info.IsDir():
-		if !ignore.IsToolDir(name) && !ignore.IsSecret(name, info) {
-			w.ignoredDirs = append(w.ignoredDirs, p)
-		}
+		w.ignoredDirs = append(w.ignoredDirs, p)
 	case w.tree.History.hasPath(p), w.tree.History.wasRenamed(p, info):
 		if !w.rules.Forbids(name, false) {
 			w.results = append(w.results, result{p, info})

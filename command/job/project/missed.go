@@ -22,10 +22,11 @@ type Missed struct {
 	tree  *Tree
 	scope *deps.Scope
 	paths map[string]bool
+	stems map[string]bool // of the items, with their directories; nil until it is needed
 }
 
-// NewMissed returns an empty Missed for a complete tree. Paths outside the scope are never missed.
-func (t *Tree) NewMissed(scope *deps.Scope) *Missed {
+// NewMissed returns an empty Missed for a complete tree. Paths outside the scope are never missed. command may have Python code.
+func (t *Tree) NewMissed(scope *deps.Scope, command ...string) *Missed {
 	m := &Missed{tree: t, scope: scope, paths: map[string]bool{}}
 	m.Names = func(dir string) []string {
 		if path.IsAbs(dir) { // no flag sends files there
@@ -33,46 +34,83 @@ func (t *Tree) NewMissed(scope *deps.Scope) *Missed {
 		}
 		return deps.Disk{}.Names(t.Local(dir))
 	}
-	m.Absent, m.Unlisted = m.add, m.addUnlisted
+	m.Absent, m.Unlisted, m.Python = m.addAbsent, m.addUnlisted, deps.NewPythonCode(scope, command)
 	return m
 }
 
-// addUnlisted adds a path that a task has not seen in a directory. Python lists the directories of its modules at every start, so there
-// only the kinds of file count that the task has read, and modules if it has failed.
-func (m *Missed) addUnlisted(p string, l deps.Listing, failed bool) {
-	switch {
-	case m.tree.SendsToAll(p):
-	case m.tree.omitted[p] && m.tree.isDir(p) && !m.tree.Sends(p): // such as -o
-	case !l.Python:
-		if !ignore.IsToolDir(m.tree.Local(p)) {
-			m.add(p)
-		}
-	case m.tree.omitted[p]:
-	case slices.Contains(l.Extensions, path.Ext(p)), failed && m.isImportable(p):
-		m.add(p)
+func (m *Missed) addAbsent(p string) (isNeeded bool) {
+	if !m.isMissed(p) {
+		return false
 	}
+	m.note(p)
+	return m.isNeeded(p)
+}
+
+// addUnlisted adds a path that a task has not seen in a directory. Python lists the directories of its modules at every start, so there
+// the warning names only the kinds of file that the task has read, and modules if it has failed.
+func (m *Missed) addUnlisted(p string, l deps.Listing, failed bool) (isNeeded bool) {
+	switch t := m.tree; {
+	case t.SendsToAll(p), t.omitted[p] && (l.Python || t.isDir(p) && !t.Sends(p)): // the directory may be -o
+		return false
+	case t.omitted[p] && len(m.paths) == maxMissed, ignore.IsToolDir(t.Local(p)), !m.isMissed(p):
+		return false
+	}
+	if !l.Python || slices.Contains(l.Extensions, path.Ext(p)) || failed && m.isImportable(p) {
+		m.note(p)
+	}
+	return m.isNeeded(p) && !m.isNamedAfterItem(p)
+}
+
+func (m *Missed) note(p string) {
+	if len(m.paths) < maxMissed {
+		m.paths[p] = true
+	}
+}
+
+// isNeeded reports whether a task fails for a missed path. Programs look for the directories of tools wherever they run, and each task
+// is meant to see only its own items.
+func (m *Missed) isNeeded(p string) bool {
+	t := m.tree
+	for ; !IsAncestor(p); p = path.Dir(p) {
+		if e, isSent := t.entries[p]; isSent && e.Layer == Own || t.omitted[p] || t.partitionPaths[p] || ignore.IsToolDir(t.Local(p)) {
+			return false
+		}
+	}
+	return true
+}
+
+// isNamedAfterItem reports whether a file belongs to an item, like a.tfw to a.tif.
+func (m *Missed) isNamedAfterItem(p string) bool {
+	if m.stems == nil {
+		m.stems = map[string]bool{}
+		for item := range m.tree.omitted {
+			m.stems[path.Join(path.Dir(item), deps.Stem(item))] = true
+		}
+	}
+	return m.stems[path.Join(path.Dir(p), deps.Stem(p))]
 }
 
 func (m *Missed) isImportable(p string) bool {
 	return deps.IsModule(p) || ignore.HasMarker(m.tree.Local(p), "__init__.py")
 }
 
-// add adds a path if the user had it at the submission, and no run has returned it.
-func (m *Missed) add(p string) {
-	if len(m.paths) == maxMissed || path.IsAbs(p) || !m.scope.Counts(p, 0) {
-		return
+// isMissed reports whether the user had a path at the submission, no run has returned it, and it is not absent on purpose.
+func (m *Missed) isMissed(p string) bool {
+	if path.IsAbs(p) || !m.scope.Counts(p, 0) {
+		return false
 	}
 	info, err := os.Stat(m.tree.Local(p))
 	if err != nil || IsAncestor(p) || m.tree.IsStream(info) || m.tree.ChangedSinceStart(p) {
-		return
+		return false
+	}
+	if slices.ContainsFunc(m.tree.rules, func(r *ignore.Rules) bool { return r.Forbids(m.tree.Local(p), info.IsDir()) }) {
+		return false
+	}
+	if info.IsDir() {
+		return !m.tree.hasOnlyResults(p)
 	}
 	_, isResult := m.tree.History.Find(p, info)
-	if info.IsDir() {
-		isResult = m.tree.hasOnlyResults(p)
-	}
-	if !isResult {
-		m.paths[p] = true
-	}
+	return !isResult
 }
 
 // hasOnlyResults reports whether a directory has no files other than those that runs have returned.
@@ -93,6 +131,9 @@ func (t *Tree) hasOnlyResults(dir string) bool {
 	}
 	return true
 }
+
+// Forget keeps a path out of the warning, because an error names it.
+func (m *Missed) Forget(p string) { delete(m.paths, p) }
 
 // Warning returns the warning about the missed files, or "".
 func (m *Missed) Warning() string {

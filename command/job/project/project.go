@@ -35,7 +35,7 @@ func (b *Builder) AddProject(dir string, limited bool) error {
 	if w.rules, err = ignore.NewRules(b.tree.Local(p), limited); err != nil {
 		return sendError(p, err)
 	}
-	b.rules = append(b.rules, w.rules)
+	b.tree.rules = append(b.tree.rules, w.rules)
 	if ignore.HasMarker(w.rules.Top, ".git") {
 		w.repositories = []string{p}
 	}

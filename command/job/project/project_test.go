@@ -81,7 +81,7 @@ func TestIgnoresWhatGitIgnores(t *testing.T) {
 		create(t, files)
 		tree := newTree(t)
 		must(t, NewBuilder(tree).AddProject(".", true))
-		want := strings.FieldsFunc(git("ls-files", "-z", "--others", "--exclude-standard"), func(r rune) bool { return r == 0 })
+		want := strings.FieldsFunc(git("ls-files", "-z", "--others", "--exclude-standard", "--exclude=.*"), func(r rune) bool { return r == 0 })
 		if got := names(tree, Private); !slices.Equal(got, want) {
 			t.Fatalf("%q: got %q, want %q", files, got, want)
 		}
@@ -106,8 +106,7 @@ func TestNestedRepositories(t *testing.T) {
 	}
 	tree := newTree(t)
 	must(t, NewBuilder(tree).AddProject(".", true))
-	want := []string{".gitignore", ".gitmodules", ".sheafignore", "clone/a.csv", "lib/dep/a.csv",
-		"sub/.gitignore", "sub/a.csv", "sub/lib/m.py", "sub/new.csv", "sub/tracked.log"}
+	want := []string{".gitmodules", "clone/a.csv", "lib/dep/a.csv", "sub/a.csv", "sub/lib/m.py", "sub/new.csv", "sub/tracked.log"}
 	if got := names(tree, Private); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -135,7 +134,7 @@ func TestSecretsStayBehind(t *testing.T) {
 	tree := newTree(t)
 	b := NewBuilder(tree)
 	must(t, errors.Join(b.AddWith("d"), b.AddWith("given.key"), b.AddNamed(".env", ""), b.AddNamed("alias", ""),
-		b.AddNamed(".ssh/config", ""), b.AddProject(".", true)))
+		b.AddNamed(".ssh/config", ""), b.AddNamed(".env.example", ""), b.AddProject(".", true)))
 	if got, want := names(tree, Private), []string{".env.example", "d/cert.pem", "given.key"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

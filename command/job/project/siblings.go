@@ -27,7 +27,7 @@ func (b *Builder) AddSiblings(item string, limit int) (own []string) {
 		}
 		added, _ := b.AddItem(p) // it has just been found
 		own = append(own, added...)
-		b.partitionPaths[p] = true
+		b.tree.partitionPaths[p] = true
 	}
 	return own
 }
@@ -63,7 +63,7 @@ func (b *Builder) mayTravelAsSibling(p string) bool {
 
 // isForbidden reports whether the .sheafignore of any project excludes a file.
 func (b *Builder) isForbidden(p string) bool {
-	return slices.ContainsFunc(b.rules, func(r *ignore.Rules) bool { return r.Forbids(b.tree.Local(p), false) })
+	return slices.ContainsFunc(b.tree.rules, func(r *ignore.Rules) bool { return r.Forbids(b.tree.Local(p), false) })
 }
 
 // addIgnoredJournals adds the ignored journals of the databases that all tasks get.

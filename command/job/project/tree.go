@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // Layer says how a file reaches the tasks.
@@ -62,6 +63,9 @@ type Tree struct {
 	dirs     map[string]bool   // directories that must exist, even if they are empty
 	outside  map[string]bool   // directories outside the working directory that tasks may return files to
 	realDirs map[string]string // see realDir
+
+	partitionPaths map[string]bool // what the values of single partitions name; no part of the project
+	rules          []*ignore.Rules // of the projects
 }
 
 // New returns an empty tree for the working directory.
@@ -72,7 +76,8 @@ func New(history *History) (*Tree, error) {
 	}
 	netfs.Measure(".")
 	t := &Tree{Dir: dir, Umask: usualUmask, History: history, started: time.Now(), entries: map[string]Entry{},
-		omitted: map[string]bool{}, dirs: map[string]bool{}, outside: map[string]bool{}, realDirs: map[string]string{}}
+		omitted: map[string]bool{}, dirs: map[string]bool{}, outside: map[string]bool{}, realDirs: map[string]string{},
+		partitionPaths: map[string]bool{}}
 	for _, stream := range []*os.File{os.Stdout, os.Stderr} {
 		if info, err := stream.Stat(); err == nil && info.Mode().IsRegular() {
 			t.streams = append(t.streams, info)

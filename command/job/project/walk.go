@@ -33,6 +33,7 @@ type walker struct {
 	repositories []string // the root if it is in one, and those below it
 	results      []result
 	ignoredDirs  []string
+	hiddenDirs   []string
 	ignoredAny   bool
 }
 

@@ -122,7 +122,7 @@ func (b *Builder) NoteOwn(word, glob, item string) ([]string, error) {
 	paths = slices.DeleteFunc(paths, func(p string) bool { return strings.HasPrefix(b.tree.PathOf(item), b.tree.realDir(p)+"/") })
 	for _, p := range paths {
 		if !b.tree.omitted[p] && !b.tree.SendsToAll(p) {
-			b.partitionPaths[p], b.partitionPaths[b.tree.realDir(p)] = true, true
+			b.tree.partitionPaths[p], b.tree.partitionPaths[b.tree.realDir(p)] = true, true
 		}
 	}
 	return paths, err
@@ -133,11 +133,11 @@ func (b *Builder) ShareValues() error {
 	measure := func(p string, free usage) usage {
 		return b.tree.measure(b.tree.realDir(p), free, func(string) bool { return false })
 	}
-	for _, p := range fitting(maps.Keys(b.partitionPaths), maxSharedValues, measure) {
+	for _, p := range fitting(maps.Keys(b.tree.partitionPaths), maxSharedValues, measure) {
 		if err := b.addForAll(p, Private); err != nil {
 			return err
 		}
-		delete(b.partitionPaths, p)
+		delete(b.tree.partitionPaths, p)
 	}
 	return nil
 }

@@ -64,8 +64,8 @@ func (s *scanner) warnf(format string, args ...any) {
 	}
 }
 
-// warnLiteral warns about braces that stay, although they look like a placeholder. before is the argument up to them.
-func (s *scanner) warnLiteral(before, content string) {
+// checkLiteral reports braces that would stay, although they look like a placeholder. before is the argument up to them.
+func (s *scanner) checkLiteral(before, content string) {
 	if s.columns == nil {
 		return
 	}
@@ -73,8 +73,8 @@ func (s *scanner) warnLiteral(before, content string) {
 	case len(content) > 1 && content[0] == '=' && strings.HasSuffix(content, "="):
 		s.warnf(
 			"{= =} is passed as it is: Perl expressions are not evaluated\nuse {.}, {/}, {//} or {/.}, or compute the value in a script")
-	case s.looksLikeColumn(before, content):
-		s.warnf("{%s} is not a placeholder, and is passed as it is\nthe columns are %.200q", content, s.columns)
+	case s.err == nil && s.looksLikeColumn(before, content):
+		s.err = sheaf.Invalid.Errorf("unknown placeholder {%s}", content).WithHint(s.describeColumns() + "; " + s.literalHint(content))
 	}
 }
 
@@ -82,7 +82,8 @@ func (s *scanner) warnLiteral(before, content string) {
 func (s *scanner) looksLikeColumn(before, content string) bool {
 	name, _ := modifier.Cut(content)
 	isCode := s.hasCode || slices.Contains(awkStatements, name)
-	return s.isTable() && !isCode && identifier.MatchString(name) && !otherSyntax.MatchString(before)
+	_, isColumn := s.resolveIgnoringCase(content)
+	return s.isTable() && !isCode && !isColumn && identifier.MatchString(name) && !otherSyntax.MatchString(before)
 }
 
 // checkPositions returns an error if a batch or group is too small for a placeholder such as {2}.
@@ -100,16 +101,16 @@ func (c *Command) checkPositions() error {
 			}
 		}
 	}
-	c.warnUnusedPositions()
-	return nil
+	return c.checkUnusedPositions()
 }
 
-// warnUnusedPositions warns if the command passes some members of a batch or group by their position, and others not at all.
-func (c *Command) warnUnusedPositions() {
+// checkUnusedPositions reports a command that passes some members by their position, and others not at all. For a group that is only a
+// warning, because many programs find the mate of a file themselves.
+func (c *Command) checkUnusedPositions() error {
 	used, passesAny := map[int]bool{}, false
 	for _, p := range slices.Concat(c.words(c.typed)...) {
 		if p.perMember() {
-			return
+			return nil
 		}
 		if p.source == fromPosition {
 			used[p.column] = true
@@ -117,17 +118,22 @@ func (c *Command) warnUnusedPositions() {
 		}
 	}
 	if !passesAny {
-		return
+		return nil
 	}
 	for item := range c.list.Len() {
 		first, end := c.list.Members(item)
 		for m := first; m < end; m++ {
-			if !used[m-first] {
-				c.warnings = append(c.warnings, fmt.Sprintf("the task of %q gets %d items, but the command uses only %d; {%d} is %q\n"+
-					"write {} for all of them, or change -group-by or -n", c.list.Name(item), end-first, len(used), m-first+1,
-					c.list.Values(m)[0]))
-				return
+			if used[m-first] {
+				continue
 			}
+			problem := fmt.Sprintf("the task of %q gets %d items, but the command uses only %d; {%d} is %q", c.list.Name(item), end-first,
+				len(used), m-first+1, c.list.Values(m)[0])
+			if !c.list.Grouped() {
+				return sheaf.Invalid.New(problem).WithHint("write {} for all of them, or change -n")
+			}
+			c.warnings = append(c.warnings, problem+"\nwrite {} for all of them, or change -group-by")
+			return nil
 		}
 	}
+	return nil
 }

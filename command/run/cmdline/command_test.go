@@ -109,10 +109,10 @@ func TestArguments(t *testing.T) {
 		{one, "grep|bash|-c|{.}", "grep|bash|-c|d/a.tar"},
 		{items.Options{Args: []string{"*.c"}}, "p|{}|{.}", "p|./-x.c|./-x"},
 		{items.Options{}, "find|-exec|p|{}|{#}|;", "find|-exec|p|{}|{#}|;"},
-		{items.Options{}, "a; b", "bash|-o|pipefail|-c|a; b"},
-		{table("1", "a; b"), "{}", "bash|-o|pipefail|-c|a; b"},
+		{items.Options{}, "a; b", "bash|-o|pipefail|-ec|a; b"},
+		{table("1", "a; b"), "{}", "bash|-o|pipefail|-ec|a; b"},
 		{table("1", "a; b"), "sh|-c|{}", "sh|-c|a; b"},
-		{table("id,sample", "7,x/y.fq"), "p|{}|={}|{sample.}|{2/.}|a{end}| {3}|[ab]{3}", "p|7|x/y.fq|=7 x/y.fq|x/y|y|a{end}| {3}|[ab]{3}"},
+		{table("id,sample", "7,x/y.fq"), "p|{}|={}|{sample.}|{2/.}|a{{end}}| {3}|[ab]{3}", "p|7|x/y.fq|=7 x/y.fq|x/y|y|a{end}| {3}|[ab]{3}"},
 		{items.Options{Args: all, OutDir: "o"}, "p|{out}|{out.}.x|{out//}|{out/}",
 			"p|tmp/a.tar.gz|tmp/a.tar.x|tmp|a.tar.gz\np|tmp/e/b.txt|tmp/e/b.x|tmp/e|b.txt"},
 		{items.Options{Args: []string{"r/*"}, OutDir: "o"}, "p|{out//}/l|{out//}/l/{/}", "p|tmp/l|tmp/l/s_1.fq\np|tmp/l|tmp/l/s_2.fq"},
@@ -200,10 +200,10 @@ func TestRender(t *testing.T) {
 		want  string
 	}{
 		{pdf, []string{"pdftotext"}, "pdftotext 'p/scan 3.pdf'"},
-		{pdf, []string{"wc -l < {}"}, `bash -o pipefail -c "wc -l < 'p/scan 3.pdf'"`},
+		{pdf, []string{"wc -l < {}"}, `bash -o pipefail -ec "wc -l < 'p/scan 3.pdf'"`},
 		{table("1", "a\xff\x1b"), []string{"p"}, `p a"$(printf '\377\033')"`},
 		{items.Options{Args: []string{"r/*"}, GroupBy: "([^/]*)_", OutDir: "bams"}, []string{"map {} | sort -o {out}.bam"},
-			"mkdir -p bams && bash -o pipefail -c 'map r/s_1.fq r/s_2.fq | sort -o bams/s.bam'"},
+			"mkdir -p bams && bash -o pipefail -ec 'map r/s_1.fq r/s_2.fq | sort -o bams/s.bam'"},
 		{items.Options{Sweep: []sheaf.Parameter{{Name: "C", Values: []string{"0.1"}}}, OutDir: "runs"}, []string{"p", "{C}", "{out}/"},
 			"mkdir -p runs/C=0.1 && p 0.1 runs/C=0.1/"},
 	} {

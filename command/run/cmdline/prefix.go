@@ -1,7 +1,6 @@
 package cmdline
 
 import (
-	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -29,8 +28,8 @@ func (c *Command) cutAssignments(s *scanner, args []string) []string {
 
 // callFunction lets bash run the program if it is a function that the caller has exported.
 func (c *Command) callFunction() error {
-	if name := c.args[0].String(); functionName.MatchString(name) && os.Getenv("BASH_FUNC_"+name+"%%") != "" {
-		c.args = slices.Concat(defaultShell(), []word{literalWord(name + ` "$@"`)}, c.args)
+	if name := c.args[0].String(); functionName.MatchString(name) && isFunction(name) {
+		c.args = slices.Concat(defaultShell(false), []word{literalWord(name + ` "$@"`)}, c.args)
 	}
 	return nil
 }

@@ -28,6 +28,9 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 		return list
 	}
 	words := c.args
+	if c.script == nil && c.strictScript > 0 { // without the checks of substitutions
+		words = c.typed
+	}
 	if s := c.script; s != nil {
 		if text, ok := s.Show(func(w shellscript.Word) []string { return values(s.word(w)) }, phrase.ShellQuote); ok {
 			words = slices.Clone(c.typed)

@@ -54,7 +54,7 @@ func (s *scanner) checkBraces(before, content, after string) error {
 	}
 	name, _ := modifier.Cut(content)
 	whole, isTable := before == "" && after == "", s.isTable()
-	literal := literalHint(content)
+	literal := s.literalHint(content)
 	isPlain := whole || (!s.hasCode && valueLead.MatchString(before))
 	switch {
 	case columnNumber(name) >= 1 && isPlain:
@@ -67,16 +67,23 @@ func (s *scanner) checkBraces(before, content, after string) error {
 		return sheaf.Invalid.Errorf("{%s} has no value: each item has only %s", content, phrase.Count(len(s.columns), "column")).
 			WithHint(remedy + "; " + literal)
 	case whole && isTable && !s.hasCode && isColumnName(name):
-		remedy := fmt.Sprintf("the columns are %.200q", s.columns)
-		if slices.Index(s.columns, "1") == 0 {
-			remedy += " (they have no names with -no-header or -0, or in a list of lines)"
-		}
-		return sheaf.Invalid.Errorf("unknown placeholder {%s}", content).WithHint(remedy + "; " + literal)
+		return sheaf.Invalid.Errorf("unknown placeholder {%s}", content).WithHint(s.describeColumns() + "; " + literal)
 	}
 	return nil
 }
 
-// literalHint is for braces that are no placeholder. Doubling those has no effect, since the templates of other programs look like that.
-func literalHint(content string) string {
+func (s *scanner) describeColumns() string {
+	if slices.Index(s.columns, "1") == 0 {
+		return fmt.Sprintf("the columns are %.200q (they have no names with -no-header or -0, or in a list of lines)", s.columns)
+	}
+	return fmt.Sprintf("the columns are %.200q", s.columns)
+}
+
+// literalHint is for braces that are no placeholder. Doubling works only for what looks like a column, since the templates of other
+// programs have double braces too.
+func (s *scanner) literalHint(content string) string {
+	if s.looksLikeColumn("", content) {
+		return fmt.Sprintf("for literal braces, write {{%s}}", content)
+	}
 	return fmt.Sprintf(`for literal braces, write \{%s\} in a script, outside quotes`, content)
 }

@@ -51,5 +51,5 @@ func (c *Command) findUnset(file *syntax.File, text string) {
 
 // runsOtherCode reports whether a command of a script runs code that the script does not show.
 func runsOtherCode(command string) bool {
-	return command == "." || command == "source" || command == "eval" || os.Getenv("BASH_FUNC_"+command+"%%") != ""
+	return command == "." || command == "source" || command == "eval" || isFunction(command)
 }

@@ -16,10 +16,11 @@ import (
 // caveats notes the tasks whose results are less than they seem. A task has the stdout and the outputs of its last attempt only: those of
 // earlier ones may be lost with their node, and nothing shows how much of them their checkpoint covers.
 type caveats struct {
-	continued sample // tasks that have succeeded, and may have continued from a checkpoint
-	untraced  sample // tasks that have succeeded, and should have had a trace
-	gap       string // why the first of those has none
-	repeated  bool   // a task ran again after some of its stdout was printed
+	continued sample            // tasks that have succeeded, and may have continued from a checkpoint
+	untraced  sample            // tasks that have succeeded, and should have had a trace
+	gap       string            // why the first of those has none
+	missed    *deps.MissedError // of a task that has failed by itself; may be nil
+	repeated  bool              // a task ran again after some of its stdout was printed
 }
 
 // sample counts partitions, and keeps the first as an example.
@@ -57,6 +58,9 @@ func (c *caveats) warn(ui *output.UI, in execution.Inputs, ofRun []string) {
 	if c.repeated {
 		ui.Warnf("stdout may repeat lines: a task ran again after some of its output was printed\n" +
 			"to print only the last attempt, add -retries 1")
+	}
+	if c.missed != nil {
+		ui.Warnf("a task has failed, and %v\n%s", c.missed, c.missed.Hint())
 	}
 	c.warnContinued(ui, in)
 	if c.untraced.count > 0 && w.Request.Resume.SkipsItems() {

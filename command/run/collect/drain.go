@@ -43,10 +43,3 @@ func (c *Collector) drain(ctx context.Context, s execution.Submission) {
 		}
 	}
 }
-
-// addDone lists the items of a success in the file of -done. The caller holds mu.
-func (c *Collector) addDone(partition int) {
-	if !c.in.State.Done.Add(partition, c.table.Excerpt(partition)) {
-		c.requestDrain()
-	}
-}

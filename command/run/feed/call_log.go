@@ -85,6 +85,7 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 	command := tools.Code(nil, slices.DeleteFunc(slices.Clone(c.req.Resume.With), isReserved))
 	command.Matched, command.Ignore, command.Outdated = c.req.Resume.Matched, c.req.Resume.Ignore, req.Outdated
 	command.Env = append(command.Env, c.req.Resume.Objects...)
+	command.Inherits = c.req.InheritsVariables()
 	command.Changed = splitNames(req.Changed[allCalls])
 	origin, err := statedir.Locate()
 	if err != nil {

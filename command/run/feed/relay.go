@@ -76,7 +76,7 @@ func (r *relay) ended(s execution.Submission, e api.Ended) {
 	if r.traced {
 		trace = resume.DecodeTrace(e)
 	}
-	_ = s.Files.NoteEnd(e, trace) // only tasks with {out} can be invalid
+	invalid := s.Files.NoteEnd(e, trace)
 	var calls []int32
 	if r.callsByItem != nil && r.work.Plan != nil {
 		for _, item := range r.work.Plan.Items(e.Partition) {
@@ -85,6 +85,10 @@ func (r *relay) ended(s execution.Submission, e api.Ended) {
 	}
 	r.calls.record(e, trace, calls, fmt.Sprintf("%s-%d", s.ID, e.Partition), func() bool {
 		if e.State == sheaf.PartitionFailed {
+			return false
+		}
+		if missed, ok := errors.AsType[*deps.MissedError](invalid); ok { // only tasks with {out} can be invalid otherwise
+			r.receiveErrors[e.Partition] = fmt.Errorf("%w\n%s", missed, missed.Hint())
 			return false
 		}
 		_, err := s.Files.Receive(e)

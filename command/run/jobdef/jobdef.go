@@ -5,10 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"maps"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/run/execution"
@@ -55,7 +52,9 @@ func Build(ctx context.Context, ui *output.UI, w *workload.Work, run execution.R
 		req.Image.Apply(job, settings.Driver, hostPaths)
 		settings.Configure(job)
 		applyRequest(job, w, o)
-		warnUnsentVariables(ui, w, job)
+		if !req.Feed { // its program knows what it needs
+			req.WarnUnsent(ui, w.Software.Unsent)
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -80,6 +79,9 @@ func applyRequest(job *sheaf.Job, w *workload.Work, o Options) {
 		job.Isolation = sheaf.IsolationRun
 		jobspec.Defaults(job)
 	}
+	if len(w.List.Inputs) > 0 && !w.Command.UsesOut() && job.Task.Worker == nil {
+		workload.SetMeta(job, localexec.LacksOutMeta, "true")
+	}
 	if o.Trace != nil {
 		workload.SetMeta(job, deps.RequestMeta, o.Trace.Encode())
 	}
@@ -101,14 +103,4 @@ func setIndexAndCount(job *sheaf.Job, w *workload.Work) {
 	job.Task.Env["SHEAF_WHOLE_INDEX"] = w.AddPartitionColumn(job.Split, "index", func(partition int) string {
 		return strconv.Itoa(w.Plan.Number(partition))
 	})
-}
-
-// warnUnsentVariables warns about the caller's variables that the command or its installer reads, and that the job does not have.
-func warnUnsentVariables(ui *output.UI, w *workload.Work, job *sheaf.Job) {
-	if w.Request.Feed { // its program knows what it needs
-		return
-	}
-	scripts := slices.AppendSeq(slices.Clone(w.Command.Typed()), maps.Values(w.Command.Functions()))
-	names := flagjob.UnsentVariables(strings.Join(scripts, "\n"), job.Task.Env)
-	w.Request.WarnUnsent(ui, append(names, w.Software.Unsent...))
 }

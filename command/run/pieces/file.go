@@ -13,6 +13,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/tempfile"
@@ -37,6 +38,9 @@ type file struct {
 	kind       string
 	header     records.Header
 	mayBeTable bool // its kind is unknown, and it begins like a table
+	hasNames   bool // that table has a header
+
+	headerLines [][]byte // with their ends, if several pieces have them
 
 	pieces   []sheaf.Piece
 	warnings []string
@@ -215,7 +219,9 @@ func (f *file) detectKind(ctx context.Context, src records.Source) (err error) {
 	}
 	var head headWriter
 	_ = src.Decompress(ctx, &head) // it fails when the head is full; other errors recur when the file is cut
+	lines := strings.SplitN(string(head), "\n", 3)
 	f.mayBeTable = looksLikeTable(head)
+	f.hasNames = f.mayBeTable && len(lines) > 1 && dialect.IsHeader(lines[0], lines[1])
 	return rejectBinary(head)
 }
 

@@ -1,7 +1,9 @@
 package pieces
 
 import (
+	"bufio"
 	"bytes"
+	"context"
 	"encoding/csv"
 	"io"
 )
@@ -25,16 +27,36 @@ func (s *Set) DoubtfulHeader() (name, line string, lines int) {
 }
 
 // TableCutAsLines returns the name of a file that begins like a table, but is cut as lines because it has no extension such as .csv.
-func (s *Set) TableCutAsLines() (name string) {
+// hasNames says that its first line has a name above a number.
+func (s *Set) TableCutAsLines() (name string, hasNames bool) {
 	if s.options.Header != nil {
-		return ""
+		return "", false
 	}
 	for _, f := range s.files {
-		if f.mayBeTable && f.header.Lines == 0 && len(f.pieces) > 1 {
-			return f.name
+		if f.mayBeTable && f.header.Lines == 0 && len(f.pieces) > 1 && (name == "" || f.hasNames && !hasNames) {
+			name, hasNames = f.name, f.hasNames
 		}
 	}
-	return ""
+	return name, hasNames
+}
+
+// AddedHeader returns the lines with which each piece of an item's file begins, and a number for that file.
+func (s *Set) AddedHeader(item int) (lines [][]byte, file int) {
+	return s.file(item).headerLines, s.list.Piece(item).File
+}
+
+// readHeaders reads those lines. A piece may be gone when its output is printed.
+func (s *Set) readHeaders(ctx context.Context) {
+	for item := range s.pieces {
+		if f := s.file(item); f.header.Lines > 0 && len(f.pieces) > 1 && f.headerLines == nil {
+			r := s.Open(ctx, item)
+			for lines := bufio.NewReader(r); len(f.headerLines) < f.header.Lines; {
+				line, _ := lines.ReadBytes('\n') // the task of the piece reports an error
+				f.headerLines = append(f.headerLines, line)
+			}
+			_ = r.Close() // it never fails
+		}
+	}
 }
 
 func looksLikeTable(head []byte) bool {

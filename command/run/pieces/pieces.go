@@ -77,6 +77,7 @@ func Cut(ctx context.Context, list *items.List, o Options) (*Set, error) {
 	if err := s.cut(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+	s.readHeaders(ctx)
 	return s, nil
 }
 

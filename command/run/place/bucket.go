@@ -24,10 +24,10 @@ func OpenBucket(ctx context.Context, req *request.Request) *outbucket.Bucket {
 	return outbucket.New(ctx, req.Output.Bucket)
 }
 
-// ListBucket lists the bucket of -o in the background, if there is one and earlier runs may have written to it. The function that it
-// returns waits for that, and takes the items.
-func ListBucket(ctx context.Context, ui *output.UI, req *request.Request, bucket *outbucket.Bucket, hasRun bool) func(*items.List) error {
-	if bucket == nil || !hasRun {
+// ListBucket lists the bucket of -o in the background, if there is one. The function that it returns
+// waits for that, and takes the items.
+func ListBucket(ctx context.Context, ui *output.UI, req *request.Request, bucket *outbucket.Bucket) func(*items.List) error {
+	if bucket == nil {
 		return func(*items.List) error { return nil }
 	}
 	listed := make(chan error, 1)

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outbucket"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
@@ -46,7 +48,7 @@ func NewOut(ui *output.UI, w *workload.Work, dir *outdir.Dir, bucket *outbucket.
 	if w.Plan == nil || !w.Command.UsesOut() || w.Once() || w.List.Kind == items.Pieces {
 		return o, nil
 	}
-	if w.List.Kind == items.Files && !w.List.Batched() {
+	if (w.List.Kind == items.Files || w.List.Kind == items.Objects) && !w.List.Batched() {
 		dir.Items = func(partition int) (paths []string) {
 			for member := range w.Plan.Members(partition) {
 				paths = append(paths, w.List.Values(member)[0])
@@ -137,6 +139,13 @@ func (o *Out) Commit(partition int, sent ...outdir.File) ([]string, error) {
 func (o *Out) commit(partition int, sent []outdir.File) (files []string, err error) {
 	if o.bucket != nil {
 		o.sealed, err = o.Dir.Seal(partition, sent...)
+		if w := o.work; w.Plan != nil && !w.List.Batched() && (w.List.Kind == items.Files || w.List.Kind == items.Objects) {
+			item := w.List.Values(w.FirstMember(partition))[0]
+			if abs, err := filepath.Abs(item); err == nil && w.List.Kind == items.Files { // other directories have files of that name too
+				item = abs
+			}
+			o.sealed.Item = strconv.FormatUint(xxh3.HashString(item), 16)
+		}
 		return o.sealed.Names(), err
 	}
 	name := ""

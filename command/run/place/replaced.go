@@ -35,18 +35,19 @@ func protectsTargets(words []string) bool {
 	return noClobber.MatchString(command) || testsOutFirst(command)
 }
 
-// WarnAppended warns about files that >> {out} seems to extend, but replaces.
-func WarnAppended(ui *output.UI, w *workload.Work) {
+// WarnAppended warns about files that >> {out} seems to extend, but replaces. It reports whether there are any.
+func WarnAppended(ui *output.UI, w *workload.Work) bool {
 	if w.Plan == nil || !w.Command.UsesOut() {
-		return
+		return false
 	}
 	files := slices.DeleteFunc(w.Command.AppendedOuts(w.Plan), func(path string) bool {
 		info, err := os.Stat(path)
 		return err != nil || !info.Mode().IsRegular() || info.Size() == 0
 	})
 	if len(files) > 0 {
-		ui.Warnf("{out} starts empty, so appending to it replaces %s, such as %q\n"+
-			"to keep their content, append to a path without {out}; if you mean to replace them, write > first",
+		ui.Warnf("{out} starts empty, so appending to it moves %s aside, such as %q\n"+
+			"to extend them, append to a path without {out}; if you mean to replace them, write > first",
 			phrase.Count(len(files), "existing file"), files[0])
 	}
+	return len(files) > 0
 }

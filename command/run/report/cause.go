@@ -14,13 +14,26 @@ import (
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // brokenPipe is the exit code of a shell whose command was killed by SIGPIPE.
 const brokenPipe = 141
 
 const fixedPathHint = "tasks get a fixed PATH, not yours: if the nodes have the program elsewhere, add -env PATH=DIR:/usr/bin:/bin"
+
+// stepHint is for a script that has failed without a message, as grep does if it finds nothing.
+const stepHint = "a failed step ends the task; if it may fail, write STEP || true"
+
+// missedHint returns the remedy if an error is that a task has missed a file, and otherwise "".
+func missedHint(err error) string {
+	if missed, ok := errors.AsType[*deps.MissedError](err); ok {
+		return missed.Hint()
+	}
+	return ""
+}
 
 // DescribeFailure returns how a task ended and what to do about it, in terms of flags.
 func DescribeFailure(w *workload.Work, e api.Ended) (cause, hint string) {
@@ -32,6 +45,9 @@ func DescribeFailure(w *workload.Work, e api.Ended) (cause, hint string) {
 	}
 	if e.ExitCode == brokenPipe && slices.Contains(w.Command.Typed(), "pipefail") {
 		hint = "SIGPIPE: a reader such as head left the pipeline early; if that is intended, begin the script with set +o pipefail;"
+	}
+	if e.ExitCode == shellscript.SubstitutionFailed && slices.Contains(w.Command.Typed(), "-ec") {
+		return "a command in a substitution has failed", "if it may fail, write || true before the closing parenthesis"
 	}
 	if e.ExitCode == workload.NotFound && hasFixedPath(w) {
 		hint = fixedPathHint

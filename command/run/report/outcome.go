@@ -49,6 +49,8 @@ func (t *Tally) taskOutcome() error {
 	cause, hint := DescribeFailure(t.work, e)
 	message := strings.TrimSpace(phrase.Escape(cause+onHost(e)) + "\n" + hint)
 	switch err := t.rejected[e.Partition].err; {
+	case missedHint(err) != "":
+		return exit.Errorf(exit.RunFailed, "the task failed: %v\n%s", err, missedHint(err))
 	case err != nil:
 		return &exit.Error{Code: exit.RunFailed, Err: err}
 	case e.Failure == sheaf.FailExit.String():

@@ -36,6 +36,7 @@ type Printer struct {
 
 	stdoutErr atomic.Pointer[error]
 	buffer    []byte // for replays
+	headers   headerFilter
 
 	// These belong to the partition whose output is being printed.
 	partition   int
@@ -89,7 +90,10 @@ func (p *Printer) Write(partition int, stderr bool, data []byte) {
 			p.stderrTail = slices.Delete(p.stderrTail, 0, extra)
 		}
 	} else {
-		p.stdoutBegun = true
+		if !p.stdoutBegun && p.work.Pieces != nil {
+			p.headers.begin(p.work.Pieces, p.work.FirstItem(partition))
+		}
+		p.stdoutBegun, data = true, p.headers.pass(data)
 	}
 	if p.work.Request.Output.Tag && p.tag == "" && !p.work.Once() {
 		p.tag = phrase.Escape(p.work.Label(partition)) + "\t"
@@ -120,6 +124,9 @@ func (p *Printer) begin(partition int) {
 
 // Flush ends the output of the current partition.
 func (p *Printer) Flush() {
+	if rest := p.headers.end(); len(rest) > 0 {
+		p.noteErr(p.console.Write(false, p.tag, rest))
+	}
 	if !p.work.Once() {
 		p.noteErr(p.console.EndLines(p.work.Request.Output.Tag))
 	}
@@ -151,9 +158,16 @@ func (p *Printer) replay(first, count int, stdout io.Reader) error {
 	if p.buffer == nil {
 		p.buffer = make([]byte, replayBufferSize)
 	}
+	if p.work.Pieces != nil {
+		p.headers.begin(p.work.Pieces, first)
+	}
 	for {
 		n, readErr := stdout.Read(p.buffer)
-		if err := p.console.Write(false, tag, p.buffer[:n]); err != nil {
+		data := p.headers.pass(p.buffer[:n])
+		if readErr != nil {
+			data = append(data, p.headers.end()...)
+		}
+		if err := p.console.Write(false, tag, data); err != nil {
 			return err
 		}
 		if errors.Is(readErr, io.EOF) {

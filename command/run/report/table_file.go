@@ -8,13 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"strconv"
-	"strings"
 
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/resulttable"
 )
 
@@ -48,16 +46,13 @@ func (t *Table) save(ui *output.UI, out *place.Out, state resume.State, isFinal 
 	case state.Done != nil: // only the earlier table has the results of skipped items
 		current, isUpdate = resulttable.Extend(earlier, append(state.Done.EarlierResults(), current), columns)
 	case hasSweep:
-		merged, others := resulttable.Merge(earlier, current, columns, cmp.Or(len(list.Parameters()), columns))
+		merged, others := resulttable.Merge(earlier, current, columns, cmp.Or(len(list.Parameters()), columns),
+			req.Resume.SkipsItems() && state.Progress.StartsOver())
 		if others == 0 || !req.Resume.SkipsItems() {
 			isUpdate = isUpdate && others == 0
 			break
 		}
 		current = merged // a resumed sweep keeps the rows of the combinations that it leaves out
-		if isFinal && state.Progress.StartsOver() {
-			ui.Warnf("%s keeps %s of other combinations, which ran with other code\nto update them, resume the whole sweep",
-				strings.TrimSuffix(req.Output.Name(), "/")+"/"+place.TableName, phrase.Count(others, "row"))
-		}
 	}
 	if err := t.protect(ui, out.Dir, state, earlier, isUpdate || bytes.Equal(earlier, current)); err != nil {
 		return err

@@ -108,10 +108,13 @@ func (t *Tally) Explain(e api.Ended, message string) string {
 			}
 		}
 	case isRejected:
-		f.cause = r.err.Error()
+		f.cause, f.hint = r.err.Error(), missedHint(r.err)
 	default:
 		f.message = message
 		f.cause, f.hint = DescribeFailure(t.work, e)
+		if message == "" && f.hint == "" && e.Failure == sheaf.FailExit.String() && command.HasSteps() {
+			f.hint = stepHint
+		}
 		if command.WritesOut() && !command.NeedsRelativeOut() && joinedOut.MatchString(message) {
 			f.hint = "{out} is an absolute path, but the program puts a directory before it: write ./{out}, which is relative if -o is"
 		}

@@ -30,7 +30,8 @@ func (f *Pieces) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.Pipe, "pipe", false, "cut the files, or stdin, between records, and give each task a piece on its stdin")
 	flags.StringVar(&f.Kind, "records", "",
 		"cut between records of this `KIND`: lines, csv, jsonl, fasta, fastq or parquet; without -pipe, {} is the piece")
-	flags.IntVar(&f.headerLines, "header", 0, "begin each piece with the first `N` lines of its file; default: up to the column names")
+	flags.IntVar(&f.headerLines, "header", 0,
+		"begin each piece with the first `N` lines of its file; default: up to the column names. With -rows, 1 says that it has names")
 }
 
 // IsSet reports whether the items are pieces.
@@ -38,8 +39,12 @@ func (f *Pieces) IsSet() bool { return f.Pipe || f.Kind != "" }
 
 func (f *Pieces) check(flags *pflag.FlagSet, table *rows.Options) error {
 	if !f.IsSet() {
-		if flags.Changed("header") {
-			return exit.Usagef("-header needs -pipe or -records")
+		switch table.HasHeader = flags.Changed("header"); {
+		case !table.HasHeader:
+		case !flags.Changed("rows"):
+			return exit.Usagef("-header needs -rows, -pipe or -records")
+		case f.headerLines != 1 || table.NoHeader:
+			return exit.Usagef("with -rows, write either -header 1 or -no-header")
 		}
 		return nil
 	}

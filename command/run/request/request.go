@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/userfiles/removals"
+	"github.com/sheaf-run/agent/userfiles/withheld"
 )
 
 // Request is a checked invocation of `agent run`. No step changes it.
@@ -32,6 +33,8 @@ type Request struct {
 	On target.Traits
 	// Removals is nil unless the command runs on the host of -via.
 	Removals *removals.Log
+	// Withheld has the files that the user of -via has not sent.
+	Withheld withheld.List
 }
 
 // WithTarget returns the request for a target with these traits.

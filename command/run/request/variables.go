@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/phrase"
 )
 
@@ -24,7 +25,7 @@ func (r *Request) ForwardedEnv() (map[string]string, error) {
 		return map[string]string{}, nil
 	}
 	return callerEnv(func(name string) bool {
-		return name == "LANG" || name == "TZ" || strings.HasPrefix(name, "LC_") || r.Tasks.Forwards(name)
+		return envvar.IsLocale(name) || r.Tasks.Forwards(name)
 	})
 }
 
@@ -55,7 +56,7 @@ func callerEnv(wanted func(name string) bool) (map[string]string, error) {
 	return env, nil
 }
 
-// WarnUnsent warns about variables that tasks would have on this machine. They may be secret, so they are never sent unasked.
+// WarnUnsent warns about variables that an installer would have on this machine. They may be secret, so they are never sent unasked.
 func (r *Request) WarnUnsent(ui *output.UI, names []string) {
 	slices.Sort(names)
 	names = slices.DeleteFunc(slices.Compact(names), r.Tasks.Forwards)

@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -125,4 +126,22 @@ func (w *Work) WarnAboutCommand(ui *output.UI) {
 		ui.Notef("$%s will be empty: tasks get only exported variables; run `export %s` first", strings.Join(names, ", $"),
 			strings.Join(names, " "))
 	}
+}
+
+// CheckVariables returns an error if tasks would read a variable of the caller that they do not inherit.
+func (w *Work) CheckVariables() error {
+	req := w.Request
+	if req.InheritsVariables() {
+		return nil
+	}
+	scripts := flagjob.CommandScripts(req.Command)
+	for item := 0; w.Command.IsCommandList() && item < w.List.Len(); item++ {
+		member, _ := w.List.Members(item)
+		scripts = append(scripts, flagjob.Script{Text: strings.Join(w.List.Values(member), "\n"), IsShell: true})
+	}
+	env := w.Command.Env()
+	return flagjob.CheckVariables(scripts, func(name string) bool {
+		_, isSet := env[name]
+		return isSet || req.Tasks.Forwards(name)
+	})
 }

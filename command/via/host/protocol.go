@@ -12,10 +12,11 @@ import (
 
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/resume/localrun"
+	"github.com/sheaf-run/agent/userfiles/withheld"
 )
 
 // protocol changes with any type in this file.
-const protocol = "4"
+const protocol = "5"
 
 // windowBytes is how much a stream may have in flight. It exceeds the window of ssh, which then sets the limit.
 const windowBytes = 16 << 20
@@ -95,6 +96,8 @@ type Command struct {
 	Rules mirror.Rules
 	// Absent has the recorded paths that the mirror lacks at the start, so that the command cannot have removed them.
 	Absent []string
+	// Withheld has the user's files that were not sent, although tasks may need them.
+	Withheld withheld.List
 	// LacksItems says that the user has items that the mirror lacks, so -prune takes them for deleted.
 	LacksItems bool
 	// IsQuery is set for a command of `agent job`, which leaves no files.

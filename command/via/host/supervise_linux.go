@@ -21,7 +21,11 @@ import (
 	"github.com/sheaf-run/agent/resume/localrun"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/removals"
+	"github.com/sheaf-run/agent/userfiles/withheld"
 )
+
+// withheldFile is in the record of a command that has [Command.Withheld].
+const withheldFile = "withheld"
 
 // maxLoginMessage is how much of the output of a failed login shell is shown.
 const maxLoginMessage = 2000
@@ -122,6 +126,10 @@ func become() error {
 		for _, name := range []string{localrun.StdoutFile, localrun.StderrFile} { // for `agent job logs`
 			err = errors.Join(err, os.Symlink(r.path(name), filepath.Join(env[localrun.RecordVariable], name)))
 		}
+	}
+	if len(c.Withheld) > 0 {
+		env[withheld.Variable] = r.path(withheldFile)
+		err = errors.Join(err, os.WriteFile(r.path(withheldFile), c.Withheld.Encode(), 0o600))
 	}
 	for entry := range strings.SplitSeq(string(values), "\x00") {
 		if name, value, ok := strings.Cut(entry, "="); ok {

@@ -27,15 +27,43 @@ type Scan struct {
 	within    string
 	isOwn     bool // the rules come from this side
 	redirects []fs.FileInfo
+
+	// ListOwn sets these.
+	items   map[string]bool
+	private map[string]bool // see IsPrivate
 }
 
-// ListOwn lists the user's directory, and reads its rules. with are the paths of -with. The files of redirects count as absent.
-func ListOwn(root string, with []string, redirects []fs.FileInfo) (*Scan, error) {
-	ignores, err := ignore.InheritedList(root)
+// Selection is what a command names.
+type Selection struct {
+	With  []string // the paths of -with
+	Items []string // they travel whatever their names
+	Words []string // other paths and globs, which travel even if they are ignored or hidden
+	Out   string   // as in Rules
+}
+
+// ListOwn lists the user's directory, and reads its rules. The files of redirects count as absent.
+func ListOwn(root string, named Selection, redirects []fs.FileInfo) (*Scan, error) {
+	s, err := listOwn(root, Rules{With: named.With, Out: named.Out}, redirects)
 	if err != nil {
+		return nil, err
+	}
+	if hidden := slices.DeleteFunc(slices.Clone(named.Items), func(p string) bool { return !s.Listing.Hides(p) }); len(hidden) > 0 {
+		if s, err = listOwn(root, Rules{With: slices.Concat(named.With, hidden), Out: named.Out}, redirects); err != nil {
+			return nil, err
+		}
+	}
+	s.items = map[string]bool{}
+	for _, p := range named.Items {
+		s.items[p] = true
+	}
+	return s, s.findPrivate(named)
+}
+
+func listOwn(root string, rules Rules, redirects []fs.FileInfo) (s *Scan, err error) {
+	if rules.Ignores, err = ignore.InheritedList(root); err != nil {
 		return nil, listError("", err)
 	}
-	s := newScan(root, Rules{ignores, with}, "")
+	s = newScan(root, rules, "")
 	s.isOwn, s.redirects = true, redirects
 	return s, s.addDir("")
 }
@@ -119,7 +147,7 @@ func (s *Scan) addFile(p string, e fs.DirEntry, info fs.FileInfo, err error) err
 func (s *Scan) HideKeys(recorded func(p string) Stat) {
 	var paths []string
 	for p, stat := range s.Listing {
-		if stat.Kind == File && stat != recorded(p) && !s.with[p] {
+		if stat.Kind == File && stat != recorded(p) && !s.with[p] && !s.items[p] {
 			paths = append(paths, p)
 		}
 	}

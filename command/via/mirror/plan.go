@@ -52,6 +52,10 @@ type State struct {
 	Class func(p string, isDir bool) Class
 	// IsOpen reports whether a file here is open for writing. It may be nil.
 	IsOpen func(p string) bool
+	// IsPrivate is [Scan.IsPrivate]. It may be nil.
+	IsPrivate func(p string) bool
+	// Outs has the directories of -o of the runs whose files are being fetched, each with a slash at the end.
+	Outs []string
 }
 
 // class returns how a path travels. The host cannot make an ignored one travel.
@@ -145,7 +149,7 @@ func (s *pull) addChanged(p string) {
 	case path.Base(p)[0] == '.' && deps.IsNoise(path.Base(p)): // of an editor on the host
 	case s.isObstructed(p), s.isInUse(p):
 		s.add(Conflict, p, seen)
-	case here.Kind == Absent:
+	case here.Kind == Absent, s.Displaces(p):
 		s.add(Fetch, p, seen)
 	case here != r.Here, s.children[p] > 0, there.Kind == Dir && !r.Fetched, isTorn(r, there):
 		s.add(Conflict, p, seen)
@@ -195,6 +199,10 @@ func (s State) Push() (edits, upkeep []Action) {
 		}
 		switch {
 		case here.Kind == Absent, s.class(p) == OnlyFetched:
+		case s.isUnsent(p):
+			if r.There.Kind == File && s.There[p] == r.There { // the conflict has saved it, and tasks must not take it for the user's
+				edits = append(edits, Action{RemoveThere, p, Record{There: r.There}})
+			}
 		case here == r.Here:
 			upkeep = append(upkeep, Action{Send, p, r})
 		default:

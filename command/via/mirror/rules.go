@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/sheaf-run/agent/sheaf/toolpath"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 	"github.com/sheaf-run/agent/userfiles/deps"
 	"github.com/sheaf-run/agent/userfiles/ignore"
@@ -28,6 +29,8 @@ const (
 type Rules struct {
 	Ignores *ignore.List
 	With    []string
+	// Out is the directory of -o, or "" if that is the top or none. All that tasks write there returns, whatever its name.
+	Out string
 }
 
 // Returns reports whether a file travels in both directions.
@@ -37,12 +40,13 @@ func (r Rules) Returns(root, p string) bool { return newClassifier(root, r).clas
 type classifier struct {
 	root    string
 	ignores *ignore.List
+	out     string
 	with    map[string]bool // false for the directories above such paths
 	dirs    map[string]Class
 }
 
 func newClassifier(root string, rules Rules) *classifier {
-	c := &classifier{root: root, ignores: rules.Ignores, with: map[string]bool{}, dirs: map[string]Class{"": Travels}}
+	c := &classifier{root: root, ignores: rules.Ignores, out: rules.Out, with: map[string]bool{}, dirs: map[string]Class{"": Travels}}
 	if c.ignores == nil {
 		c.ignores = new(ignore.List)
 	}
@@ -78,10 +82,15 @@ func (c *classifier) classify(p string, isDir bool) Class {
 	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix) && name != workdir.StateDir:
 		return Stays
 	case ignore.HasToolName(name), ignore.HasSecretName(name), isDir && ignore.IsToolDir(filepath.Join(c.root, p)):
-		if !leadsToWith {
-			return Stays
+		switch {
+		case leadsToWith:
+			return OnlySent
+		case p == c.out && above == Travels && !c.ignores.Matches(p, isDir):
+			return Travels
+		case c.isOutput(p, name) && above != OnlySent && !c.ignores.Matches(p, isDir):
+			return OnlyFetched
 		}
-		return OnlySent
+		return Stays
 	case above == OnlyFetched && name != ignore.OwnFile && !c.ignores.Matches(p, isDir):
 		return OnlyFetched
 	case above == OnlyFetched:
@@ -97,6 +106,11 @@ func (c *classifier) classify(p string, isDir bool) Class {
 		return OnlyFetched
 	}
 	return Travels
+}
+
+// isOutput reports whether a path is below -o. If that is a repository of the user, the host must not write its hooks.
+func (c *classifier) isOutput(p, name string) bool {
+	return c.out != "" && IsWithin(p, c.out) && (parent(p) != c.out || !toolpath.VersionControl.Has(name))
 }
 
 func (c *classifier) isBelowWith(p string) bool {

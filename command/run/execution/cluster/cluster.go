@@ -13,13 +13,15 @@ import (
 
 // New returns the executor of a target with nodes.
 func New(env target.Env, req *request.Request, t target.Target) execution.Executor {
-	return &executor{env: env, req: req, target: t}
+	return &executor{env: env, req: req, target: t, credentials: credentials{secrets: map[string]string{}}}
 }
 
 type executor struct {
 	env    target.Env
 	req    *request.Request
 	target target.Target
+
+	credentials credentials
 
 	// WhileOpen sets these.
 	conn      target.Connection
@@ -38,6 +40,9 @@ func (e *executor) WhileOpen(ctx context.Context, use func() error) error {
 		}
 		if e.capacity, err = findCapacity(ctx, e.env.UI, e.client, e.req, e.namespace()); err != nil {
 			return err
+		}
+		if !e.req.Remote.Detach {
+			defer e.credentials.remove(ctx, e.env.UI, e.client, e.namespace())
 		}
 		return use()
 	})

@@ -121,6 +121,9 @@ func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow execution.Foll
 	if r.executor.temporary != nil {
 		return r.executeTemporary(ctx, api.SubmitRequest{ID: id, Job: *job}, follow)
 	}
+	if err := r.executor.credentials.protect(ctx, r.executor.client, r.req, job); err != nil {
+		return execution.Result{}, err
+	}
 	return execution.Result{}, r.executeStanding(ctx, api.SubmitRequest{ID: id, Job: *job}, follow)
 }
 

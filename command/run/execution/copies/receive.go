@@ -41,14 +41,25 @@ type receiver struct {
 
 func newReceiver(in execution.Inputs, l layout, tasks []returned.Task, keeper *upload.Keeper) *receiver {
 	return &receiver{work: in.Work, out: in.Out, layout: l, tasks: tasks, keeper: keeper, files: returned.NewReceiver(l.tree, in.OnReturn),
-		missed: l.tree.NewMissed(runpath.NewScope(in.Work.Request.Resume.Ignore)), deleted: map[string]int{}}
+		missed:  l.tree.NewMissed(runpath.NewScope(in.Work.Request.Resume.Ignore), in.Work.Request.Command...),
+		deleted: map[string]int{}}
 }
 
 func (r *receiver) NoteEnd(e api.Ended, trace *deps.Trace) error {
-	if trace != nil {
-		r.missed.Add(trace, e.State == sheaf.PartitionFailed)
+	if trace == nil {
+		return nil
 	}
-	return nil
+	failed := e.State == sheaf.PartitionFailed
+	needed := r.missed.Add(trace, failed)
+	if needed == "" || failed {
+		return nil
+	}
+	r.missed.Forget(needed)
+	if d := r.downloads[e.Partition]; d != nil {
+		d.discard()
+		delete(r.downloads, e.Partition)
+	}
+	return &deps.MissedError{Path: needed}
 }
 
 // Receive moves the files of a partition into place: all of them, or none if one would destroy something.

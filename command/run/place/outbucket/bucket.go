@@ -7,11 +7,14 @@ import (
 	"context"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/data/bucket"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
@@ -24,24 +27,30 @@ type Bucket struct {
 	prefix *bucket.Prefix
 	ctx    context.Context // of the command
 
+	asideDir string // for the objects that uploads replace
+	isListed atomic.Bool
+
 	mu       sync.Mutex
+	replaced phrase.Examples
 	versions map[uint64]uint64 // by the hash of a name
 	items    map[string]bool   // the objects that are items
 }
 
 // New returns a bucket that has not been listed. Its requests end with ctx, except for the uploads of a [Queue].
 func New(ctx context.Context, prefix *bucket.Prefix) *Bucket {
-	return &Bucket{prefix: prefix, ctx: ctx, versions: map[uint64]uint64{}, items: map[string]bool{}}
+	return &Bucket{prefix: prefix, ctx: ctx, asideDir: newAsideDir(), versions: map[uint64]uint64{}, items: map[string]bool{}}
 }
 
 // List finds the versions of all objects. progress gets their number.
 func (b *Bucket) List(ctx context.Context, progress func(count int)) error {
 	count := 0
-	return b.prefix.List(ctx, func(name, etag string, size int64) {
+	err := b.prefix.List(ctx, func(name, etag string, size int64) {
 		b.note(name, etag, size)
 		count++
 		progress(count)
 	})
+	b.isListed.Store(err == nil)
+	return err
 }
 
 func version(etag string, size int64) uint64 { return deps.Mix(xxh3.HashString(etag), uint64(size)) }
@@ -112,7 +121,18 @@ func (b *Bucket) Read(name string) (content []byte, err error) {
 
 // Write replaces an object of the run itself. It continues after Ctrl-C.
 func (b *Bucket) Write(name string, content []byte) error {
-	_, err := b.prefix.Put(context.WithoutCancel(b.ctx), bucket.Object{Name: name, Size: int64(len(content)),
-		Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content)), nil }})
+	_, err := b.put(context.WithoutCancel(b.ctx), outdir.Sealed{}, outdir.File{Name: name, Size: int64(len(content))},
+		func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content)), nil })
 	return err
+}
+
+// put uploads a file of a task, and returns its ETag. open is nil if a node has sent the bytes.
+func (b *Bucket) put(ctx context.Context, s outdir.Sealed, f outdir.File, open func() (io.ReadCloser, error)) (etag string, err error) {
+	if err := b.protect(ctx, s, f, open); err != nil {
+		return "", err
+	}
+	if open == nil {
+		return f.Complete(ctx)
+	}
+	return b.prefix.Put(ctx, bucket.Object{Name: f.Name, Size: f.Size, Metadata: metadata(s), Open: open})
 }

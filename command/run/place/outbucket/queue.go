@@ -91,7 +91,7 @@ func (q *Queue) upload(s outdir.Sealed) (uploaded []string, err error) {
 	group := q.limiter.NewGroup(q.ctx)
 	for i, f := range s.Files {
 		group.Go(localSize(f), func() error {
-			etag, err := q.put(context.WithoutCancel(q.ctx), s.Root, f)
+			etag, err := q.put(context.WithoutCancel(q.ctx), s, f)
 			if err == nil {
 				q.bucket.note(f.Name, etag, f.Size)
 				uploaded[i] = f.Name
@@ -103,12 +103,11 @@ func (q *Queue) upload(s outdir.Sealed) (uploaded []string, err error) {
 	return slices.DeleteFunc(uploaded, func(name string) bool { return name == "" }), err
 }
 
-func (q *Queue) put(ctx context.Context, root string, f outdir.File) (etag string, err error) {
+func (q *Queue) put(ctx context.Context, s outdir.Sealed, f outdir.File) (etag string, err error) {
 	if f.Complete != nil {
-		return f.Complete(ctx)
+		return q.bucket.put(ctx, s, f, nil)
 	}
-	open := func() (io.ReadCloser, error) { return os.Open(filepath.Join(root, filepath.FromSlash(f.Name))) }
-	return q.bucket.prefix.Put(ctx, bucket.Object{Name: f.Name, Size: f.Size, Open: open})
+	return q.bucket.put(ctx, s, f, func() (io.ReadCloser, error) { return os.Open(filepath.Join(s.Root, filepath.FromSlash(f.Name))) })
 }
 
 func localSize(f outdir.File) int64 {

@@ -21,6 +21,10 @@ const unsentPrefix = ".sheaf-unsent-"
 type Sealed struct {
 	Root  string
 	Files []File
+	// Item is a hash of its file or object, or "" for other kinds of items.
+	Item string
+	// HasOnlyCopies says that the task has consumed a file.
+	HasOnlyCopies bool
 }
 
 // File is a regular file below the root of a [Sealed].
@@ -29,6 +33,9 @@ type File struct {
 	Size int64
 	// Complete is set if a node has sent the bytes, so that there is no file here. It makes the object appear, and returns its ETag.
 	Complete func(context.Context) (etag string, err error)
+
+	// This machine knows that the object of its name is the item's unedited output, is that of another, and must not be lost.
+	IsRecorded, IsOfOther, MustKeep bool
 }
 
 // Seal is Commit for a bucket: it checks and reserves the names of a partition's files, and leaves them where they are. If they may be the
@@ -50,14 +57,18 @@ func (d *Dir) Seal(partition int, sent ...File) (s Sealed, err error) {
 			return s, &ConflictError{Path: f.Name, Owner: owner}
 		}
 	}
-	for _, f := range s.Files {
+	c := &commit{dir: d, partition: partition}
+	for i := range s.Files {
+		f := &s.Files[i]
 		d.Reserve(f.Name, partition)
+		isRecorded, isEdited := c.find(f.Name)
+		f.IsRecorded, f.IsOfOther, f.MustKeep = isRecorded && !isEdited, isEdited, d.KeepReplaced || d.Guard.OnlyCopies.Has(f.Name)
 	}
 	consumed, err := d.hasConsumed(partition, s.Root, s.Names(), nil)
 	if err != nil {
 		return s, err
 	}
-	if !consumed {
+	if s.HasOnlyCopies = consumed; !consumed {
 		d.forgetTrace(partition)
 		return s, nil
 	}
@@ -128,6 +139,7 @@ func Unsent(dir string) (tasks []Sealed, err error) {
 		if err != nil {
 			return nil, err
 		}
+		s.HasOnlyCopies = true
 		tasks = append(tasks, s)
 	}
 	return tasks, nil

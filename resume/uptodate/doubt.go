@@ -1,0 +1,53 @@
+package uptodate
+
+import (
+	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/resume/journal"
+	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
+)
+
+// findDoubt returns an error if finished items may be out of date, and only the user can tell. Repeating them unasked would repeat their
+// effects. It precedes any change of the journal, so the next command asks again.
+func (c *comparer) findDoubt(verdict deps.Verdict) error {
+	if opts := c.run.opts; opts.Mode != Resume || opts.Accept || opts.Rerun || opts.DryRun {
+		return nil
+	}
+	if len(verdict.MissingParts) > 0 {
+		return sheaf.Invalid.Errorf("%q is gone, and finished tasks have added to it", verdict.MissingParts[0]).
+			WithHintf("to get their part back, %s; to continue without it, %s; if the file never matters, add -ignore %s",
+				phrase.RemedyRerun, phrase.RemedyAccept, phrase.ShellQuote(verdict.MissingParts[0]))
+	}
+	if path := c.findUncompared(); path != "" {
+		return sheaf.Invalid.Errorf("%q has changed, and the finished items ran without a trace of what they read", path).
+			WithHintf("if the change affects their results, %s; if not, %s", phrase.RemedyRerun, phrase.RemedyAccept)
+	}
+	return nil
+}
+
+// findUncompared returns a file that has changed since a success that would count, and whose task could have been traced. One that the
+// user has accepted raises no second question.
+func (c *comparer) findUncompared() (path string) {
+	if !c.run.plan.Traced || !c.earlier.history.HasPlain {
+		return ""
+	}
+	c.earlier.visitTasks(nil, func(_ int, s *journal.TaskRecord) {
+		if path != "" || s.Void || s.Failed || len(s.Trace) > 0 || s.Accepted != 0 || s.ConsumedItems() || s.IsPinned() {
+			return
+		}
+		changed := ""
+		if other := c.fallback.LastOtherChange(); other.IsAfter(s.Run) {
+			changed = other.Path
+		}
+		for _, m := range s.Members { // the user may have saved it while its task ran
+			if m.IsEdited() && s.HasResults() && !runpath.IsDir(m.Name) {
+				changed = c.run.plan.label(m.Name)
+			}
+		}
+		if changed != "" && s.AnyMember(c.list.has) && !c.wouldRepeat(s) {
+			path = changed
+		}
+	})
+	return path
+}
