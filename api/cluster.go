@@ -48,7 +48,12 @@ func (c *Client) RevokeClusterToken(ctx context.Context, id string) error {
 	return c.send(ctx, http.MethodDelete, "/v1/cluster/token/"+url.PathEscape(id), nil, nil)
 }
 
-// RemoveMember removes a machine from its cluster.
+// RemoveMember removes a machine from its cluster, unless it has work or the only copies of outputs.
 func (c *Client) RemoveMember(ctx context.Context, name string) (RemovedMember, error) {
 	return call[RemovedMember](ctx, c, http.MethodDelete, "/v1/cluster/member/"+url.PathEscape(name), nil, nil)
+}
+
+// ForceRemoveMember removes a machine from its cluster at once. Its outputs are lost.
+func (c *Client) ForceRemoveMember(ctx context.Context, name string) (RemovedMember, error) {
+	return call[RemovedMember](ctx, c, http.MethodDelete, "/v1/cluster/member/"+url.PathEscape(name), url.Values{"force": {"true"}}, nil)
 }

@@ -96,24 +96,3 @@ func clusterRevoke(e *env) *cobra.Command {
 			return client.RevokeClusterToken(ctx, id)
 		})
 }
-
-func clusterRemove(e *env) *cobra.Command {
-	return apiCommand(e, "remove NAME", "Remove a machine from the cluster",
-		"Frees a machine's name. A client stops and keeps its data, so drain it first if it has outputs. A server leaves\n"+
-			"raft, unless the others would have no quorum.",
-		func(ctx context.Context, client *api.Client, name string) error {
-			jobs := resultsOnNode(ctx, client, name)
-			return duringElection(ctx, func() error {
-				removed, err := client.RemoveMember(ctx, name)
-				if err == nil && removed.Role == sheaf.MemberServer {
-					e.ui.Warnf("%s still knows the CA's key and the key of the secrets\n"+
-						"stop its agent, and delete its data directory", name)
-				}
-				if err == nil && jobs != "" {
-					e.ui.Warnf("these jobs have results only on %s: %s\n"+
-						"`agent cluster join -again` there brings them back, and `agent job retry -lost RUN` recomputes them", name, jobs)
-				}
-				return err
-			})
-		})
-}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -45,24 +46,28 @@ func nodeDrain(e *env) *cobra.Command {
 				return err
 			}
 			if !req.Cancel && !noWait {
-				if p, err = watchDrain(c.Context(), e.ui, client, p); err != nil {
+				if p, err = watchDrain(c.Context(), e.ui, client, p, func(sheaf.DrainProgress) error { return nil }); err != nil {
 					return err
 				}
 			}
 			return e.ui.Resultf(p, string(p.Node.ID), "%s %s: %s", p.Node.ID, p.Node.Name, describeDrain(p))
 		})
-	c.Flags().DurationVar(&deadline, "deadline", time.Hour, "stop partitions that still run after this time; 0 waits without a limit")
+	c.Flags().DurationVar(&deadline, "deadline", defaultDrainDeadline, "stop partitions that still run after this time; 0 waits without a limit")
 	c.Flags().BoolVar(&req.Force, "force", false, "stop running partitions immediately")
 	c.Flags().BoolVar(&noWait, "no-wait", false, "exit without waiting until the node is empty")
 	c.Flags().BoolVar(&req.Cancel, "cancel", false, "cancel the drain and use the node again")
 	return c
 }
 
+// defaultDrainDeadline is how long the tasks of a node that is being drained may still run.
+const defaultDrainDeadline = time.Hour
+
 // drainPollInterval is how often the progress of a drain is requested.
 const drainPollInterval = 500 * time.Millisecond
 
-// watchDrain waits until a node is drained, and prints changes in its progress.
-func watchDrain(ctx context.Context, ui *output.UI, client *api.Client, p sheaf.DrainProgress) (sheaf.DrainProgress, error) {
+// watchDrain waits until a node is drained, and prints changes in its progress. An error of check ends the wait.
+func watchDrain(ctx context.Context, ui *output.UI, client *api.Client, p sheaf.DrainProgress,
+	check func(sheaf.DrainProgress) error) (sheaf.DrainProgress, error) {
 	printed := ""
 	for {
 		switch d := p.Node.Drain; {
@@ -77,7 +82,7 @@ func watchDrain(ctx context.Context, ui *output.UI, client *api.Client, p sheaf.
 				return p, err
 			}
 		}
-		err := wait.Sleep(ctx, drainPollInterval)
+		err := cmp.Or(check(p), wait.Sleep(ctx, drainPollInterval))
 		if err != nil {
 			return p, err
 		}

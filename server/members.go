@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/network/membership"
 	"github.com/sheaf-run/agent/internal/network/pki"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -116,8 +117,9 @@ func (s *Server) DescribeMembers(snap *state.Snapshot) (list []sheaf.ClusterMemb
 	return list, nil
 }
 
-// RemoveMember deletes a machine from the members, and a server also from raft. It returns the machine's role.
-func (s *Server) RemoveMember(ctx context.Context, name string) (sheaf.MemberRole, error) {
+// RemoveMember deletes a machine from the members, and a server also from raft. It returns the machine's role. Without force, its
+// client must be empty.
+func (s *Server) RemoveMember(ctx context.Context, name string, force bool) (sheaf.MemberRole, error) {
 	if s.config.Signing == nil {
 		return "", errCannotSign
 	}
@@ -125,6 +127,9 @@ func (s *Server) RemoveMember(ctx context.Context, name string) (sheaf.MemberRol
 		return "", err
 	}
 	m := s.store.Snapshot().Member(sheaf.MemberClient, name)
+	if err := checkEmpty(s.store.Snapshot(), name); err != nil && m != nil && !force {
+		return "", err
+	}
 	if m == nil || m.Role != sheaf.MemberServer {
 		return sheaf.MemberClient, s.deleteMember(ctx, sheaf.MemberClient, name)
 	}
@@ -148,6 +153,24 @@ func (s *Server) RemoveMember(ctx context.Context, name string) (sheaf.MemberRol
 			WithHint("agent operator raft remove-peer -force " + peers[i].ID)
 	}
 	return m.Role, nil
+}
+
+// checkEmpty returns an error if the client of a machine has outputs, or has work that may leave some.
+func checkEmpty(snap *state.Snapshot, name string) error {
+	for n := range snap.Nodes() {
+		if n.Name != name {
+			continue
+		}
+		switch running, outputs := snap.Remaining(n); {
+		case n.Status == sheaf.NodeReady && running+outputs > 0:
+			return sheaf.Conflict.Errorf("%s has work or the only copies of outputs", name).WithField("force").
+				WithHint("drain it first; to remove it at once, and lose them, add -force")
+		case outputs > 0:
+			return sheaf.Conflict.Errorf("%s is down, and has the only copies of %s", name, phrase.Count(outputs, "output")).WithField("force").
+				WithHint("start its agent, so that they can move; to remove it at once, and lose them, add -force")
+		}
+	}
+	return nil
 }
 
 // prepareRemoval returns an error unless the other voters have a quorum, and one of them leads.

@@ -109,6 +109,7 @@ func (s *Server) DrainProgress(id sheaf.NodeID) (sheaf.DrainProgress, error) {
 	p.Running, p.Outputs = snap.Remaining(n)
 	if t := s.term.Load(); t != nil {
 		p.Waiting = append(p.Waiting, t.Drainer.WaitReasons(n, p.Running)...)
+		p.Blocked = p.Outputs > 0 && t.Drainer.IsBlocked(n)
 	}
 	return p, nil
 }

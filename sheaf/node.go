@@ -89,9 +89,10 @@ type NodeDrain struct {
 // DrainProgress is the progress of a node's drain.
 type DrainProgress struct {
 	Node    Node     `json:"node"`
-	Running int      `json:"running"` // executions assigned to the node
-	Outputs int      `json:"outputs"` // committed outputs and merged results that are still on the node
-	Waiting []string `json:"waiting"` // the reasons why it is not done, in words
+	Running int      `json:"running"`           // executions assigned to the node
+	Outputs int      `json:"outputs"`           // committed outputs and merged results that are still on the node
+	Waiting []string `json:"waiting"`           // the reasons why it is not done, in words
+	Blocked bool     `json:"blocked,omitempty"` // the node is down, no other node can take its outputs, or the last copy has failed
 }
 
 // NodeDriver is a task driver on a node.

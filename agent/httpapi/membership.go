@@ -40,8 +40,9 @@ func (a *API) revokeClusterToken(ctx context.Context, in *struct {
 }
 
 func (a *API) removeMember(ctx context.Context, in *struct {
-	Name string `path:"member" maxLength:"64"`
+	Name  string `path:"member" maxLength:"64"`
+	Force bool   `query:"force" doc:"remove the machine even if it has work, or the only copies of outputs"`
 }) (*Body[api.RemovedMember], error) {
-	role, err := a.Server.RemoveMember(ctx, in.Name)
+	role, err := a.Server.RemoveMember(ctx, in.Name, in.Force)
 	return &Body[api.RemovedMember]{Body: api.RemovedMember{Role: role}}, err
 }

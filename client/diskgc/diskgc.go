@@ -1,7 +1,6 @@
 // Package diskgc keeps free space on the disk of a client's data directory. Above a limit it first removes
-// outputs of failed attempts, and files that were fetched from elsewhere, since they can be fetched again. Then it asks the servers to
-// delete finished runs with their data here. It never touches data of a live run. If deleting all finished runs would not be enough, it
-// deletes none: others have filled the disk, and have to clear it.
+// outputs of failed attempts, and files that were fetched from elsewhere, since they can be fetched again. It never removes a result. It
+// reports its runs to the servers, in case it has missed a deletion.
 package diskgc
 
 import (
@@ -57,10 +56,10 @@ type Collector struct {
 	Shrink func(ctx context.Context, bytes int64) (int64, error)
 	// Sizes measures all runs with data here. It may be slow.
 	Sizes func(ctx context.Context) ([]RunUsage, error)
-	// RequestDeletion reports to the servers how much must be freed and how much each run uses. It does nothing without a connection
+	// Report reports to the servers how much must be freed and how much each run uses. It does nothing without a connection
 	// to the servers, or while earlier deletions are under way: the next check repeats the request.
-	RequestDeletion func(bytes, files int64, runs []RunUsage)
-	Logger          *slog.Logger
+	Report func(bytes, files int64, runs []RunUsage)
+	Logger *slog.Logger
 
 	underPressure bool // as last logged
 }
@@ -123,15 +122,11 @@ func (c *Collector) collect(ctx context.Context) error {
 	canFree := bytes > 0 || files > 0
 	if !c.underPressure {
 		c.underPressure = true
-		level := slog.LevelWarn
-		if !canFree {
-			level = slog.LevelError // others have filled the disk
-		}
-		c.Logger.Log(ctx, level, "disk usage is over its limit", "used", u.Bytes, "free", u.FreeBytes, "files", u.Files, "of runs",
-			all.Bytes, "deleting finished runs", canFree)
+		c.Logger.Error("disk usage is over its limit: delete runs with `agent job delete`, or lower keep or retention",
+			"used", u.Bytes, "free", u.FreeBytes, "files", u.Files, "of runs", all.Bytes)
 	}
 	if canFree {
-		c.RequestDeletion(bytes, files, runs)
+		c.Report(bytes, files, runs)
 	}
 	return nil
 }

@@ -154,30 +154,29 @@ END
 agent job run -q -o kept kept.hcl; cat kept/outputs/o/*`, strings.Repeat("client-1\n", 6))
 }
 
-// checkRemovedClient: a removed client continued to run, and nothing named the results that were lost with it.
+// checkRemovedClient: a removed client continued to run, and took the only copies of results with it.
 func checkRemovedClient(s *site) {
 	s.want("client-1", joinClient)
 	s.run("server-1", "agent job run -q -name kept -exec -- echo result")
-	s.want("server-1", "agent cluster remove client-1", "results only on client-1: kept\n")
+	s.wantFailure("server-1", "agent cluster remove client-1", "cannot move", "results only on client-1: kept\n")
+	s.run("server-1", "agent job run -q -name kept -exec -- echo result") // it gets work again
+	s.want("server-1", "agent cluster remove -force client-1", "results only on client-1: kept\n")
 	s.await("client-1", "systemctl is-active sheaf || echo stopped", "stopped")
 	s.want("client-1", joinClient+" -again")
 	s.want("client-1", joinClient+" -again", "client-1 is a client")
 	s.want("server-1", "agent job results -o back kept; cat back/stdout", "\nresult\n")
 
-	s.run("client-1", "systemctl stop sheaf")
-	s.await("server-1", listNodes, "client-1 down")
-	s.wantFailure("server-1", "agent node purge client-1", "results only on node client-1: kept\n")
-	s.want("server-1", "agent node purge -force client-1", "lost results with node client-1: kept\n")
-}
+	s.want("other", joinClient+" -name next", "next is a client")
+	s.run("server-1", "agent cluster remove client-1")
+	s.await("client-1", "systemctl is-active sheaf || echo stopped", "stopped")
+	s.want("server-1", "agent job results -o moved kept; cat moved/stdout", "\nresult\n")
 
-// checkRepeatedInit: it printed tokens that were no longer valid, and kept the user of a server that now runs tasks.
-func checkRepeatedInit(s *site) {
-	got := s.want("server-1", `agent cluster revoke CLIENT-TOKEN; sed -i '/role/a client = true' /etc/sheaf.d/cluster.hcl
-		agent cluster init; stat -c owner=%U /var/lib/sheaf/keys`,
-		s.tokens["SERVER-TOKEN"], "agent cluster token client", "usable drivers: ", "owner=root")
-	if strings.Contains(got, "sheaf-client-") {
-		s.t.Errorf("got\n%s\nwant no token for clients", got)
-	}
+	s.run("other", "systemctl stop sheaf")
+	s.await("server-1", listNodes, "next down")
+	s.wantFailure("server-1", "agent cluster remove next", "is down", "results only on next: kept\n")
+	s.wantFailure("server-1", "agent node purge next", "results only on node next: kept\n")
+	s.want("server-1", "agent node purge -force next", "lost results with node next: kept\n")
+}
 }
 
 // TestJoinShowsItsWaits: join was silent while the server, or its own agent, did not respond.

@@ -135,7 +135,7 @@ func (d *Deleter) DeleteFiles(run sheaf.RunID, keys []store.Key) {
 	}
 }
 
-// ReportDiskPressure asks the servers to delete runs, because the disk is too full. It does nothing while deletions are under way, since
+// ReportDiskPressure tells the servers that the disk is too full. It does nothing while deletions are under way, since
 // the space that they free is not visible yet. It runs off the loop.
 func (d *Deleter) ReportDiskPressure(c *wire.Crowded) {
 	d.loop.Post(func() {

@@ -24,7 +24,7 @@ const (
 	pollInterval = 200 * time.Millisecond
 	// obstacleDelay is how long an obstacle must last. The leader may be about to remove it.
 	obstacleDelay = 5 * time.Second
-	// maxStarts bounds the runs of one step: a full disk may delete its result again and again.
+	// maxStarts bounds the runs of one step: a failing disk may lose its result again and again.
 	maxStarts = 3
 	// outageTimeout is how long the cluster may be unavailable.
 	outageTimeout    = 2 * time.Minute

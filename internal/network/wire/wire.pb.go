@@ -1206,8 +1206,8 @@ func (x *Fetched) GetError() string {
 	return ""
 }
 
-// Crowded reports that the node's disk is too full, and how much each run uses. The leader deletes the oldest finished
-// runs until enough space is free.
+// Crowded reports that the node's disk is too full, and how much each run uses. The leader repeats the deletions
+// that the node has missed.
 type Crowded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Bytes         uint64                 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"` // to free

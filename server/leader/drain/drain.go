@@ -96,6 +96,13 @@ func (d *Drainer) WaitReasons(n *state.Node, running int) (waits []string) {
 	return slices.Compact(waits)
 }
 
+// IsBlocked reports whether the outputs of a node that is being drained cannot move at present.
+func (d *Drainer) IsBlocked(n *state.Node) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return n.Drain != nil && (n.Status != sheaf.NodeReady || d.problems[n.ID] != "")
+}
+
 // Run drains nodes until ctx is done.
 func (d *Drainer) Run(ctx context.Context) error {
 	return d.Reconcile(ctx, "cannot drain nodes", d.drainAll)

@@ -20,6 +20,8 @@ const (
 	batchSize = 512
 	// moveTimeout is how long a node may copy before another one starts as well: it may have lost its session, or its disk may hang.
 	moveTimeout = 10 * time.Minute
+
+	noTarget = "no other node can take its outputs: all are down, ineligible or not connected"
 )
 
 // move is a transfer of one run's outputs from one node to another.
@@ -78,6 +80,9 @@ func (d *Drainer) startMoves(snap *state.Snapshot, n *state.Node) (next time.Dur
 			}
 		}
 	}
+	if d.problems[n.ID] == noTarget {
+		delete(d.problems, n.ID)
+	}
 	targets := 0
 	for target := range snap.Nodes() {
 		if !target.Placeable() || target.Transient != nil || target.ID == n.ID || d.suspected(target.ID) || !d.hub.Connected(target.ID) {
@@ -103,7 +108,7 @@ func (d *Drainer) startMoves(snap *state.Snapshot, n *state.Node) (next time.Dur
 		}
 	}
 	if targets == 0 {
-		d.problems[n.ID] = "no other node can take its outputs: all are down, ineligible or not connected"
+		d.problems[n.ID] = noTarget
 	}
 	return next, moving
 }

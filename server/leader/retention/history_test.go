@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -117,58 +116,4 @@ func TestTombstones(t *testing.T) {
 	list.ackAll("n2")
 	expect(time.Hour, 1, "[a]")
 	expect(time.Hour, 1, "[c]")
-}
-
-// TestTakeToFree: of the runs that a full node lists, the oldest finished ones are deleted, and no more than necessary.
-func TestTakeToFree(t *testing.T) {
-	usage := func(bytes uint64, runs ...int) (list []*wire.Kept) {
-		for _, i := range runs {
-			list = append(list, &wire.Kept{Run: fmt.Sprint("r", i), Bytes: bytes, Files: 2})
-		}
-		return list
-	}
-	for name, tt := range map[string]struct {
-		need      *wire.Crowded
-		minAge    time.Duration
-		limit     int
-		elsewhere sheaf.RunID // the log does not place it on the node
-		retried   sheaf.RunID
-		needed    sheaf.RunID // by a standing job
-		pinned    bool        // r0 is
-		want      string
-	}{
-		"one is enough":    {need: &wire.Crowded{Bytes: 10, Runs: usage(10, 0, 1, 2)}, limit: 9, want: "[r0]"},
-		"one byte more":    {need: &wire.Crowded{Bytes: 11, Runs: usage(10, 2, 1, 0)}, limit: 9, want: "[r0 r1]"},
-		"only listed runs": {need: &wire.Crowded{Bytes: 10, Runs: usage(10, 3)}, limit: 9, want: "[r3]"},
-		"log disagrees":    {need: &wire.Crowded{Bytes: 10, Runs: usage(10, 0, 1)}, limit: 9, elsewhere: "r0", want: "[r1]"},
-		"inodes":           {need: &wire.Crowded{Files: 3, Runs: usage(0, 0, 1, 2)}, limit: 9, want: "[r0 r1]"},
-		"empty runs stay":  {need: &wire.Crowded{Bytes: 5, Runs: append(usage(0, 0, 1), usage(5, 2)...)}, limit: 9, want: "[r2]"},
-		"young runs stay": {need: &wire.Crowded{Bytes: 99, Runs: usage(10, 0, 1, 2, 3)}, minAge: 8 * time.Second, limit: 9,
-			want: "[r0 r1 r2]"},
-		"retried runs stay": {need: &wire.Crowded{Bytes: 20, Runs: usage(10, 0, 1)}, limit: 9, retried: "r0", want: "[r1]"},
-		"more than a batch": {need: &wire.Crowded{Bytes: 99, Runs: usage(10, 0, 1, 2, 3, 4)}, limit: 2, want: "[r0 r1]"},
-		"needed runs stay":  {need: &wire.Crowded{Bytes: 20, Runs: usage(10, 0, 1, 2)}, limit: 9, needed: "r0", want: "[r1 r2]"},
-		"needed runs go last": {need: &wire.Crowded{Bytes: 30, Runs: usage(10, 0, 1, 2)}, limit: 9, needed: "r0", pinned: true,
-			want: "[r1 r2 r0]"},
-		"producers stay": {need: &wire.Crowded{Bytes: 30, Runs: usage(10, 0, 1, 2)}, limit: 9, pinned: true, want: "[r1 r2]"},
-		"unknown runs":   {need: &wire.Crowded{Bytes: 99, Runs: usage(10, 7, 8)}, limit: 9, want: "[]"},
-	} {
-		h := historyWith(5, Policy{MinAge: tt.minAge})
-		h.remove(tt.retried)
-		if tt.pinned {
-			h.remove("r0")
-			h.pin(finishedAt(0))
-		}
-		got := h.takeToFree(10_000, tt.need, tt.limit, func(id sheaf.RunID) storedRun {
-			return storedRun{namespace: "default", isOnNode: id != tt.elsewhere, isNeeded: id == tt.needed}
-		})
-		if fmt.Sprint(got) != tt.want {
-			t.Errorf("%s: got %v, want %s", name, got, tt.want)
-		}
-		for _, id := range got {
-			if _, ok := h.endedMs[id]; ok {
-				t.Errorf("%s: got %s still in the history, want it taken", name, id)
-			}
-		}
-	}
 }

@@ -1,16 +1,14 @@
-// Package retention deletes finished runs: when they are too old or too many, and when a node's disk is too full. It notifies the
-// nodes of each deletion, and removes a run's tombstone once all of them have acknowledged it.
+// Package retention deletes finished runs when they are too old or too many. It notifies the nodes of each deletion, and
+// removes a run's tombstone once all of them have acknowledged it.
 package retention
 
 import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -58,9 +56,6 @@ type Reaper struct {
 	uploadsExpired time.Time                  // of the last pass over them; only Run uses it
 	newest         map[sheaf.RunID]*state.Run // pinned only as the newest results of their jobs; only Run uses it
 	mayRelease     bool                       // a run was pinned because others use it; only Run uses it
-
-	mu        sync.Mutex
-	pressured map[sheaf.NodeID]*wire.Crowded // nodes whose disks are too full, until the next pass
 }
 
 // New returns a reaper that knows the finished runs and the tombstones in the state.
@@ -68,7 +63,7 @@ func New(env control.Env, hub Hub, policy Policy, needed NeededRuns) *Reaper {
 	snap := env.Snapshot()
 	r := &Reaper{
 		Loop: control.NewLoop(env), hub: hub, needed: needed, history: newHistory(snap, policy, env.Clock.Gap),
-		pressured: map[sheaf.NodeID]*wire.Crowded{}, newest: map[sheaf.RunID]*state.Run{},
+		newest: map[sheaf.RunID]*state.Run{},
 	}
 	for _, x := range slices.SortedStableFunc(snap.Tombstones(), func(a, b *state.Tombstone) int {
 		return cmp.Compare(a.DeletedMs, b.DeletedMs)
@@ -149,9 +144,9 @@ func (r *Reaper) reap(ctx context.Context) (next time.Duration, err error) {
 		runs, expiryDelay := r.takeExpired()
 		next = scheduler.Sooner(unpinDelay, expiryDelay)
 		if len(runs) > 0 {
-			err = r.deleteRuns(ctx, r.pinAwaited(runs), "retention")
+			err = r.deleteRuns(ctx, r.pinAwaited(runs))
 		} else if runs, expiryDelay = r.takeSurplusResults(); len(runs) > 0 {
-			err = r.deleteRuns(ctx, runs, "retention")
+			err = r.deleteRuns(ctx, runs)
 		} else {
 			next = scheduler.Sooner(next, expiryDelay)
 			more, err = r.releaseExpired(ctx)
@@ -159,9 +154,6 @@ func (r *Reaper) reap(ctx context.Context) (next time.Duration, err error) {
 		if err != nil {
 			return 0, err
 		}
-	}
-	if err := r.relieveDiskPressure(ctx); err != nil {
-		return 0, err
 	}
 	delay, err := r.expireUploads(ctx)
 	if err != nil {
@@ -206,7 +198,7 @@ func (r *Reaper) pinAwaited(runs []sheaf.RunID) []sheaf.RunID {
 // deleteRuns deletes finished runs that were taken from the history, with one entry. It skips runs that were retried or deleted in the
 // meantime. Runs that still exist afterwards, because the log rejected the deletion or other runs use their outputs by now, return to
 // the history.
-func (r *Reaper) deleteRuns(ctx context.Context, runs []sheaf.RunID, reason string) error {
+func (r *Reaper) deleteRuns(ctx context.Context, runs []sheaf.RunID) error {
 	snap := r.Snapshot()
 	deletable, inUse := snap.Deletable(runs)
 	for _, id := range inUse {
@@ -230,7 +222,7 @@ func (r *Reaper) deleteRuns(ctx context.Context, runs []sheaf.RunID, reason stri
 	if control.IgnoreStale(err) != nil {
 		return err
 	}
-	r.Logger.Info("deleted old runs", "runs", deleted, "first", ids[0], "why", reason)
+	r.Logger.Info("deleted old runs", "runs", deleted, "first", ids[0])
 	return nil
 }
 
