@@ -39,7 +39,7 @@ func (t *Tree) NewMissed(scope *deps.Scope, command ...string) *Missed {
 }
 
 func (m *Missed) addAbsent(p string) (isNeeded bool) {
-	if !m.isMissed(p) {
+	if m.tree.SendsToAll(p) || !m.isMissed(p) { // a worker may have deleted it
 		return false
 	}
 	m.note(p)
