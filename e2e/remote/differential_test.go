@@ -78,7 +78,7 @@ var (
 		`agent run ON -sweep a=1,2 -sweep f=ignored/named,lib/helper -o out -- 'cat {f} > {out}/{a}'`,
 		`printf '%s\n' 'cat ignored/named' 'echo 2 > two' | agent run ON -- {}`,
 		`agent run ON big.csv -pipe -max-bytes 2K -- 'sed -n "1p;\$p"'`,
-		`gzip < big.csv | agent run ON -pipe -max-bytes 2K -o out -- 'wc -l > {out}'`,
+		`gzip < big.csv | agent run ON -pipe -records lines -max-bytes 2K -o out -- 'wc -l > {out}'`,
 		`agent run ON big.csv -records csv -max-bytes 2K -- 'wc -l < {} > {.}.count'`,
 		`agent run ON -- 'sort -r | tee sorted; ./tool ignored/named' < big.csv`,
 		`agent run ON -- 'ls -t attr; chmod u+w attr/[df]1; echo > attr/f1; echo > attr/d1/new; chmod MODE attr/f1 attr/d1/new

@@ -66,13 +66,14 @@ func TestWithoutRoot(t *testing.T) {
 }
 
 // prelude precedes each script. $SIGNALS is a directory that the tasks see too. missed is remote, but prints only the flags that
-// the warning about missed files suggests.
+// the warning about missed files suggests, and after "failed:" those that the failure of a task suggests.
 const prelude = `
 set -u
 mkdir -p home tmp work; export HOME=$PWD/home TMPDIR=$PWD/tmp; cd work
 await() { until eval "$1"; do sleep 0.02; done; }
 remote() { agent run -on cluster "$@"; }
-missed() { remote "$@" 2>&1 > /dev/null | sed -n 's/^to send them, add \(.*\); if .*/\1/p' | grep . || echo none; }
+missed() { remote "$@" 2>&1 > /dev/null |
+	sed -n 's/^to send them, add \(.*\); if .*/\1/p; s/^ *to send it, add \(.*\); if .*/failed: \1/p' | sort -u | grep . || echo none; }
 `
 
 // newDir returns a new directory of the user below another.

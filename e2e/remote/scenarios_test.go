@@ -48,7 +48,12 @@ var scenarios = []struct {
 	shared, alone      bool
 }{
 	{name: "hidden", script: `remote -- "ls $PWD" 2>&1 | grep -c 'absolute paths mean\|No such file'`, want: "2\n"},
-	{name: "variables", script: `A=1 B=2 TZ=UTC remote -env A -- 'echo $A ${B-no} $TZ $LC_ALL ${SHEAF_TOKEN-no}'`, want: "1 no UTC C no\n"},
+	{name: "variables", script: `export A=1 B=2 TZ=UTC; remote -env A -- 'echo $A $TZ $LC_ALL ${SHEAF_TOKEN-no}; env | grep -c ^B= || true'
+		remote -- 'echo ${B-no}'; echo $?; env -u B agent run -on cluster -- 'echo ${B-no}'`, want: "1 UTC C no\n0\n2\nno\n"},
+	{name: "credential", script: `export API_TOKEN=s3cret-value PLAIN=plain-value
+		remote -env API_TOKEN -env PLAIN -- 'echo $API_TOKEN $PLAIN > got'
+		cat got; agent job inspect last > ../job; grep -o 'API_TOKEN\|s3cret-value\|plain-value' ../job | sort -u`,
+		want: "s3cret-value plain-value\nAPI_TOKEN\nplain-value\n"},
 	{name: "exit code", script: `remote -- sh -c 'exit 7'; echo $?; remote -- ./none; echo $?; remote -- none; echo $?`,
 		want: "7\n127\n3\n"},
 	{name: "done", script: "S=$SIGNALS on='-on cluster'; " + harness.DoneScenario, want: harness.DoneScenarioOutput},
@@ -60,12 +65,12 @@ var scenarios = []struct {
 		agent job wait $id >&2; agent partition list $id | grep -w succeeded | grep -ow a >> L
 		rm .sheaf-lock-L; remote -done L a b -- echo`, want: "2\n2\nb\n"},
 	{name: "what stays behind",
-		script: `mkdir -p .git v/bin node_modules/m sub; touch .git/HEAD v/pyvenv.cfg node_modules/m/i a.in b.in {,sub/}{x,y}
+		script: `mkdir -p .git v/bin node_modules/m sub; touch .git/HEAD v/pyvenv.cfg node_modules/m/i a.in b.in {,sub/}{x,y} sub/z
 		echo x > .gitignore; echo y > sub/.sheafignore; echo A=1 > .env; echo '-----BEGIN EC PRIVATE KEY-----' > id; ln -s /etc/passwd link
 		remote a.in b.in -- 'echo {#} $(find . -type f -o -type l | sort)'
 		echo 'cat .env id link' > s; missed -- sh s
 		remote -with .env -with link -- 'cat .env; head -c4 link'`,
-		want: "1 ./.gitignore ./a.in ./sub/.sheafignore ./y\n2 ./.gitignore ./b.in ./sub/.sheafignore ./y\n" +
+		want: "1 ./a.in ./sub/z ./y\n2 ./b.in ./sub/z ./y\n" +
 			"-with .env -with id -with link\nA=1\nroot"},
 	{name: "returned earlier", script: `echo 'ls | xargs; echo $1 > $1.out' > s; touch a b
 		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`,
@@ -103,7 +108,7 @@ var scenarios = []struct {
 	{name: "start of a worker", script: worker + `mkdir d; mv a b d; echo old > cfg; touch gone
 		sed -i '1i exec 5> log; mkdir -p idx res .cache; echo built | tee idx/t > .cache/t; echo new > cfg; rm gone
 			s/cp .*out)"/echo >\&5; cat idx\/t .cache\/t cfg gone d\/* > res\/$(basename $(field items)) 2> \/dev\/null; true/' w
-		remote -worker -j1 'd/*' -- sh w 2>&1 | grep -c 'before it was ready'; cat res/* | xargs`,
+		remote -worker -j1 'd/*' -- sh w 2> ../err; cat ../err >&2; grep -c 'before it was ready' ../err; cat res/* | xargs`,
 		want: "1\nbuilt built new 1 built built new 2\n"},
 	{name: "empty directory of a worker", script: worker + `sed -i '1i mkdir -p empty' w
 		remote a b -worker -o o -- sh w 2>&1 | grep -o 'was ready.*'`, want: "was ready does not come back, such as \"empty\"\n"},
@@ -206,13 +211,19 @@ END
 		want: "700 600 644 644 555 644\n2\n"},
 	{name: "named by a script", script: `mkdir d; touch d/a d/b my.cfg; echo '*.cfg' > .gitignore
 		echo 'ls d | wc -l; [ ! -f my.cfg ] || echo found' > s.sh; r() { missed 'd/*' "$@" -- sh s.sh {}; }
-		r; r -with d; r -with d -ignore '*.cfg'; r -no-trace; remote 'd/*' -with d -with my.cfg -- sh s.sh {} 2>&1 | xargs`,
-		want: "-with d -with my.cfg\n-with my.cfg\nnone\nnone\n2 found 2 found\n"},
+		r -with my.cfg; r -with d; r -with d -ignore '*.cfg'; r -no-trace
+		remote 'd/*' -with d -with my.cfg -- sh s.sh {} 2>&1 | xargs`,
+		want: "-with d\nfailed: -with my.cfg\nnone\nnone\n2 found 2 found\n"},
 	{name: "directory of the item", script: `mkdir d e; touch d/a d/b e/a; echo : > s.sh
 		missed '?/*' -- 'ls {//} | wc -l'; missed 'd/*' -- 'sh s.sh {//}; ls > /dev/null'`, want: "-with d\nnone\n"},
-	{name: "named variables", script: `export A=1 AB=2 C=4 D=5; r() { remote "$@" 2>&1 | grep -o 'add -env.*'; }
+	{name: "named variables", script: `export A=1 AB=2 C=4 D=5; r() { remote "$@" 2>&1 | grep -o 'add -env[^;]*'; }
 		r -- 'echo ${A} $ABC'; r -env A -- 'D=1; echo $A $D'
 		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D; r p.hcl -env C -env D`, want: "add -env A\nadd -env C\n"},
+	{name: "variables of libraries", script: `export RATE=5; echo 'echo ${RATE-1}' > lib.sh; echo '. ./lib.sh' > s.sh
+		echo 'import os; print(os.environ.get("RATE", 1))' > lib.py; echo 'import lib' > s.py
+		for c in '. ./lib.sh' 'sh s.sh' 'python3 s.py'; do
+			remote -- "$c" 2> ../err; echo $? $(grep -o 'add -env[^;]*' ../err); remote -env RATE -- "$c"; done`,
+		want: strings.Repeat("2 add -env RATE\n5\n", 3)},
 	{name: "installer's variables", script: `touch requirements.txt; echo x > c; export UV_NO_DEV=1
 		printf '#!/bin/sh\necho "GOT=$UV_NO_DEV$(cat $UV_CONSTRAINT)" > $VIRTUAL_ENV/sheaf.env' > uv; chmod +x uv
 		r() { remote -python -with uv "$@" -- 'echo got:$GOT' 2>&1 | grep -o 'add -env.*\|^got:.*' | sort; }
@@ -251,10 +262,11 @@ END
 		want: "2 of 2 failed\n1 of 2 failed\n\"log\" was still open\n"},
 	// The stamp of a file that did not travel is that of the user's file, on every target.
 	{name: "seen later", script: `touch a b; echo R=5 > cfg; echo cfg > .gitignore; echo '[ ! -f cfg ] || . ./cfg; echo ${R:-1}' > s.sh
-		r() { agent run -on "$@" a b -resume -- sh s.sh 2> ../err | xargs; grep -o '. to run\|add -with cfg' ../err; }
+		r() { agent run -on "$@" a b -resume -- sh s.sh 2> ../err > ../out && xargs < ../out || echo exit $?
+			grep -o '. to run\|add -with cfg' ../err; }
 		r cluster; r cluster; r cluster -with cfg; echo R=6 > cfg; r local; r cluster; echo '!cfg' > .sheafignore
 		echo R=7 > cfg; r cluster`,
-		want: "1 1\n2 to run\nadd -with cfg\n1 1\n0 to run\n5 5\n2 to run\n6 6\n2 to run\n6 6\n0 to run\n7 7\n2 to run\n"},
+		want: strings.Repeat("exit 3\n2 to run\nadd -with cfg\n", 2) + "5 5\n2 to run\n6 6\n2 to run\n6 6\n0 to run\n7 7\n2 to run\n"},
 	{name: "edited meanwhile", script: `touch a; mkdir d; for f in conf d/conf; do rm -f $SIGNALS/*; echo 1 | tee conf > d/conf
 		r() { remote a -env SIGNALS "$@" -- '` + gate + `; cat {} conf d/*' | xargs; }; r &
 		await '[ -e $SIGNALS/started ]'; echo 2 > $f; touch $SIGNALS/go; wait; r -resume; done`, want: "1 1\n2 1\n1 1\n1 2\n"},

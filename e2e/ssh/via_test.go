@@ -27,22 +27,28 @@ var viaScenarios = []scenario{
 		echo 4 > 2.in; rm 3.in; via -resume -prune '*.in' -o out -- ./tool {} {out} > /dev/null
 		said 'deleted 1 file on h1'; said 'deleted 1 file here'; cat out/* | xargs
 		via -with .env -with data -- 'ls -A .env data; echo host > .env; touch data/index'; ls data; wc -c < .env`,
-		"h1\nh1\nh1\n1\n1 2 3\n.gitignore .sheafignore 1.in 2.in 3.in a\\377\\ b empty link out tool train\n700\n1000.123456789\n1.in\n" +
+		"h1\nh1\nh1\n1\n1 2 3\n.sheafignore 1.in 2.in 3.in a\\377\\ b empty link out tool train\n700\n1000.123456789\n1.in\n" +
 			"1\n1\n1\n1 4\n.env\n\ndata:\nbig\nbig\n0\n"},
 	{"streams, variables and the exit code", []string{`echo 'echo noise; cd /; export MODULE=loaded SECRET=wrong' > home/.profile`}, `
-		SECRET=s3cret via -env SECRET -- 'echo $MODULE $SECRET $(ls 1.in); env | grep -c "SHEAF_VIA\|DETACHED"
-			grep -rl "s3cr[e]t" ~/sheaf /proc/*/cmdline --exclude=stdout 2> /dev/null; echo mine >&2; exit 7'; echo $?; said '^mine$'
+		SECRET=s3cret via -env SECRET -- 'echo $MODULE $SECRET $(ls 1.in); env | grep -c "SHEAF_VIA\|DETACHED" || true
+			grep -rl "s3cr[e]t" ~/sheaf /proc/*/cmdline --exclude=stdout 2> /dev/null || true; echo mine >&2; exit 7'
+		echo $?; said '^mine$'
 		seq 2 > ~/list; input=~/list via -- echo {}; via -- 'ls out.txt' > out.txt; said 'No such file'
 		there 'rm ~/.profile; echo exit 9 > ~/.profile'; via -- true; echo $?; said 'login shell .* exit status 9'`,
 		"loaded s3cret 1.in\n0\n7\n1\n1\n2\n1\n1\n1\n"},
 	{"hidden and ignored files", []string{""}, `printf '%s\n' local.conf data/ out/ logs/ > .gitignore; mkdir data out logs
 		echo 5 | tee local.conf .npmrc data/a data/b out/1.in > /dev/null; echo 'cat local.conf 2> /dev/null || echo 1' > rate.sh
-		via data/a -- 'cat {} > logs/x; ls -Ap data | xargs'; cat logs/x; there 'ls -A | grep -c "npmrc\|local.conf"'
+		via data/a -- 'cat {} > logs/x'; there 'ls -Ap data | xargs'; cat logs/x; there 'ls -A | grep -c "npmrc\|local.conf"'
 		via -- sh rate.sh; echo $?; said 'looked for "local.conf"'; via -with local.conf -- sh rate.sh
 		echo 6 > local.conf; via -- sh rate.sh
 		via 1.in -o out -- 'cp {} {out}; cp {} {out}.env'; cat out/1.in out/1.in.env out/.sheaf-replaced-*/1.in | xargs
-		RATE=1 via -- 'echo $RATE'; echo $?; TZ=JST-9 via -- date +%Z`,
-		"a\n5\n0\n1\n3\n1\n5\n6\n1 1 5\n2\nJST\n"},
+		RATE=1 via -- 'echo $RATE'; echo $?; TZ=JST-9 via -- date +%Z; via -- ls data`,
+		"a\n5\n0\n1\n3\n1\n5\n6\n1 1 5\n2\nJST\na\nb\n"},
+	{"a placeholder names only the files of its values", []string{""}, `printf '%s\n' in/ notes.txt x.env > .gitignore; mkdir in
+		echo a > in/a.txt; echo b > in/b.txt; touch notes.txt .env x.env .x.env; printf 'id,mate,notes\na,b,notes.txt\n' > t.csv
+		via -rows t.csv -- 'cat in/{id}.txt'; echo $?; there 'find . -name "*.txt"'
+		via 1.in -o out -- 'cp {} {out}.env'; cat out/1.in.env; there 'ls -A | grep -c env$'`,
+		"a\n0\n./in/a.txt\n1\n0\n"},
 	{"rejected commands", []string{""}, `try() { via "${@:2}"; echo $? $(said "$1"); }
 		try above ../x -- true; try above -o a/../../b -- true; try 'cannot be combined' -ui -- true
 		try 'exists here but not on h1' $PWD/1.in -- cat; (cd ~; try 'would copy all' -- true)
@@ -114,8 +120,8 @@ var viaScenarios = []scenario{
 	{"a journal is not sent under a run", []string{""}, `echo mine > db; via -detach -env S -- "echo the host > db; $gate" > /dev/null
 		started; echo mine > db-wal; via -- true; echo $?; for e in skip send; do via -edits $e -- 'cat db*'; done
 		touch $S/go; agent job wait -via h1 $(agent job list -via h1 -q | tail -1) > /dev/null`, "2\nthe host\nthe host\n"},
-	{"read-only files", []string{""}, `chmod 444 1.in; via -- 'echo oops > 1.in; touch made; chmod 500 made'; cat 1.in; stat -c %a made`,
-		"1\n500\n"},
+	{"read-only files", []string{""}, `chmod 444 1.in; via -- 'echo oops > 1.in || true; touch made; chmod 500 made'
+		cat 1.in; stat -c %a made`, "1\n500\n"},
 	{"another value of a variable", []string{""}, `task=(-env S -env V -- "echo \$V >> \$S/ran; $gate")
 		V=1 via -detach "${task[@]}" > /dev/null
 		started; V=2 via -detach "${task[@]}" > /dev/null; said 'earlier values'; touch $S/go; ended; V=2 via "${task[@]}"; xargs < $S/ran`,
@@ -181,8 +187,8 @@ END
 		via -detach -- 'echo real; exit 7' > /dev/null; agent job wait -via h1 . 2> ~/err > /dev/null; said 'agent job attach -via h1'
 		via -dry-run -- true > /dev/null; agent job logs -via h1 .; agent job attach -via h1 .; echo $?
 		via -- 'cp 1.in ../home/'; echo $?; via -- 'mkdir ../new'; echo $?; said 'not fetching "../new"'; via -- 'cd /usr; ls -d ../usr'
-		via 1.in -o out -- 'cp {} {out}.env'; said 'not fetching "out/1.in.env"'; touch a.env; via '*.env' 1.in -- true; said '"a.env"'`,
-		"loaded\n1\n4\ncancelled\n1\nreal\nreal\n7\n2\n1\n1\n../usr\n1\n1\n"},
+		via 1.in -o out -- 'cp {} {out}.env'; cat out/1.in.env; echo item > a.env; via '*.env' 1.in -- cat | sort`,
+		"loaded\n1\n4\ncancelled\n1\nreal\nreal\n7\n2\n1\n1\n../usr\n1\n1\nitem\n"},
 }
 
 // lockedKey gives the user's key a passphrase, and an ssh with the configuration ~/config.
