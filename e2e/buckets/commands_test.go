@@ -219,7 +219,7 @@ func TestPruneAfterEdit(t *testing.T) {
 func TestLargeObjectAndContentType(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
-	const script = `agent run -resume -sweep x=1 -o s3://lake/out -- 'yes | head -c 33M > {out}.png; true'`
+	const script = `agent run -resume -sweep x=1 -o s3://lake/out -- 'yes | head -c 33M > {out}.png || true'`
 	u.run(0, script)
 	u.run(0, script, ", 0 to run")
 	info, err := u.Client(t).StatObject(t.Context(), "lake", "out/x=1.png", minio.StatObjectOptions{})

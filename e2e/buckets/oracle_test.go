@@ -30,17 +30,22 @@ type history struct {
 	isExact bool              // no run was disturbed since the last complete one
 	// unrecorded has the outputs that a killed run has uploaded.
 	unrecorded map[string]bool
+	// replaced has the names of the objects of others that the job has replaced, by their contents.
+	replaced map[string]string
+	// copied likewise has all that a run may have copied aside: a disturbed one may end before its upload.
+	copied map[string]string
 }
 
 // TestOracle: after any history of changes, kills and errors, -resume -prune leaves the objects of a run from nothing and those of other
-// writers. Without disturbances it runs exactly the items that have changed.
+// writers, with copies of those that it has replaced. Without disturbances it runs exactly the items that have changed.
 func TestOracle(t *testing.T) {
 	t.Parallel()
 	for seed := range harness.Scale[uint64](2, 100) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			h := &history{user: newUser(t), random: seeded.Rand(seed, 0), items: map[string]string{},
-				foreign: map[string]string{}, due: map[string]bool{}, unrecorded: map[string]bool{}, isExact: true}
+				foreign: map[string]string{}, due: map[string]bool{}, unrecorded: map[string]bool{}, isExact: true,
+				replaced: map[string]string{}, copied: map[string]string{}}
 			for range 12 {
 				h.addItem()
 			}
@@ -163,7 +168,39 @@ func (h *history) runDisturbed() {
 		maps.Copy(h.unrecorded, uploaded)
 	}
 	objects := h.Objects(h.t, "lake/out/")
-	maps.DeleteFunc(h.foreign, func(name, content string) bool { return uploaded[name] && objects[name] != content })
+	for name, content := range h.foreign {
+		if h.due[name] {
+			h.copied[content] = name
+		}
+		if uploaded[name] && objects[name] != content {
+			h.noteReplaced(name)
+		}
+	}
+}
+
+func (h *history) noteReplaced(name string) {
+	if content, ok := h.foreign[name]; ok {
+		h.replaced[content], h.copied[content] = name, name
+		delete(h.foreign, name)
+	}
+}
+
+// checkCopies checks that the job has copied aside all that it has replaced of others, and nothing of its own. It returns the copies.
+func (h *history) checkCopies() map[string]string {
+	copies, missing := map[string]string{}, maps.Clone(h.replaced)
+	for path, content := range h.Objects(h.t, "lake/out/") {
+		if dir, name, _ := strings.Cut(path, "/"); strings.HasPrefix(dir, ".sheaf-replaced-") {
+			if h.copied[content] != name {
+				h.t.Fatalf("got the copy %s with %q, want only copies of %q", path, content, h.copied)
+			}
+			copies[path] = content
+			delete(missing, content)
+		}
+	}
+	if len(missing) > 0 {
+		h.t.Fatalf("got the copies %q, want also those of %q", copies, missing)
+	}
+	return copies
 }
 
 func (h *history) runAndCompare() {
@@ -180,7 +217,7 @@ func (h *history) runAndCompare() {
 	}
 	want := map[string]string{}
 	for name, content := range h.items {
-		delete(h.foreign, name)
+		h.noteReplaced(name)
 		want[name], want[name+".size"] = strings.ToUpper(content), fmt.Sprintln(len(content))
 		delete(h.unrecorded, name)
 		delete(h.unrecorded, name+".size")
@@ -191,6 +228,7 @@ func (h *history) runAndCompare() {
 		}
 	}
 	maps.Copy(want, h.foreign)
+	maps.Copy(want, h.checkCopies())
 	h.wantObjects("lake/out/", want)
 	h.wantClean()
 	clear(h.due)

@@ -112,7 +112,8 @@ func TestWhatIsBesideAnObject(t *testing.T) {
 	if got := u.run(0, "agent run -resume "+flags+" -- cat {1.}.tif {1.}.tfw").stdout.String(); got != "pixelsorigin" {
 		t.Errorf("got %q with %s, want both files", got, flags)
 	}
-	u.run(0, `agent run 's3://lake/maps/*.tif' -- 'wc -l < {} > {.}.count'`, "is discarded", "{out}")
+	u.run(3, `agent run 's3://lake/maps/*.tif' -- 'wc -l < {} > {.}.count'`, "is discarded", "{out}")
+	u.run(0, `agent run 's3://lake/maps/*.tif' -- 'wc -l < {} | tee {.}.count'`, "is discarded", "{out}")
 }
 
 func TestTablesAndSharedObjects(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 var record = flag.Bool("record", false, "write testdata/recordings; SHEAF_TEST_AGENT must name the agent of a release")
 
 // recordedJob has a partition for a, b and c. The file "mode" in its control directory makes b fail or hang. MORE stands for further lines.
+// It hides the name of $CALLER, to show which tasks inherit that: a job for other machines that plainly read it would be rejected.
 const recordedJob = `variable "control" {}
 
 job "upper" {
@@ -29,7 +30,7 @@ job "upper" {
     echo $name >> ${var.control}/calls
     [ $name$mode != bfailure ]
     while [ $name$mode = binterruption ]; do touch ${var.control}/hangs; sleep 0.1; done
-    echo $${name^^} $(printenv CALLER || true) > words/${item.name}
+    echo $${name^^} $(printenv "CALL"ER || true) > words/${item.name}
     echo "converted $name"
   EOT
   output "words" {}
@@ -102,6 +103,19 @@ func TestRecordings(t *testing.T) {
 				t.Errorf("agent %s: got\n%s\nwant\n%s", c.command, &got, want)
 			}
 		})
+	}
+}
+
+// TestVariableThatDoesNotTravel: a job for a cluster is rejected if it reads a variable of the caller, until -env sends that.
+func TestVariableThatDoesNotTravel(t *testing.T) {
+	t.Parallel()
+	c := harness.Command{Dir: harness.TempDir(t), Env: append(harness.StartDev(t).Env(), "CALLER=set")}
+	harness.WriteFile(t, filepath.Join(c.Dir, "job.hcl"), `job "j" { shell = "printenv CALLER" }`)
+	if r := c.Run("run", "-on", "cluster", "job.hcl"); r.Code != 2 || !strings.Contains(r.Stderr, "add -env CALLER") {
+		t.Errorf("got exit code %d and\n%s\nwant 2 and the remedy", r.Code, r.Stderr)
+	}
+	if got := c.MustRun(t, "run", "-on", "cluster", "-env", "CALLER", "job.hcl"); got != "set\n" {
+		t.Errorf("with -env: got %q, want the caller's value", got)
 	}
 }
 

@@ -58,7 +58,8 @@ var nodeCases = []nodeCase{
 	{"appended", `echo more >> "$D/a"`, "", writing("a"), ""},
 	{"temporary", `echo x > "$D/tmp"; cat "$D/tmp"; rm "$D/tmp"`, "", writing("b"), ""},
 	{"written", `echo x > "$D/a"`, "", removing("a"), `/written/a" is gone`},
-	{"cached", `cat ~/.cache/c >/dev/null`, "", writing("../.cache/c"), ""},
+	{"cached", `cat ~/.cache/c`, "", writing("../.cache/c"), `/.cache/c" changed`},
+	{"cached-removed", `cat ~/.cache/d >/dev/null || true`, "", removing("../.cache/d"), ""},
 	{"untraced", `cat "DIR/a"`, untraced, writing("a"), "a file that the command names has changed"},
 	{"untraced-computed", `cat "$D/a" >/dev/null`, untraced, writing("a"), ""},
 }
@@ -75,7 +76,7 @@ func TestFilesOfTheNode(t *testing.T) {
 	p := newProject(t)
 	for name, content := range map[string]string{".venv/pyvenv.cfg": "", ".venv/bin/python": fakePython, "src/u.py": "echo u",
 		".venv/lib/site-packages/m.py": "echo m", ".venv/lib/site-packages/n.py": "echo n", ".venv/lib/site-packages/u.pth": p.dir + "/src",
-		"bin/tool": "#!/bin/sh\necho tool\n", home + ".cache/c": ""} {
+		"bin/tool": "#!/bin/sh\necho tool\n", home + ".cache/c": "", home + ".cache/d": ""} {
 		p.write(name, content)
 	}
 	var file strings.Builder

@@ -38,7 +38,8 @@ type disk struct {
 
 func newDisk(t testing.TB, kind string) *disk {
 	t.Helper()
-	d := &disk{t: t, fsType: kind, image: filepath.Join(harness.Dir, kind+".image"), dir: filepath.Join(harness.Dir, kind)}
+	dir := filepath.Join(harness.TempDir(t), kind)
+	d := &disk{t: t, fsType: kind, image: dir + ".image", dir: dir}
 	f, err := os.Create(d.image)
 	if err == nil {
 		err = errors.Join(f.Truncate(diskSize), f.Close(), os.Mkdir(d.dir, 0o755))
@@ -66,7 +67,7 @@ func (d *disk) replace() {
 	d.unmount()
 	d.cuts++
 	old := d.image
-	d.image = filepath.Join(harness.Dir, fmt.Sprintf("%s-%d.image", d.fsType, d.cuts))
+	d.image = fmt.Sprintf("%s-%d.image", d.dir, d.cuts)
 	d.run("cp", "--sparse=always", old, d.image)
 	if err := os.Remove(old); err != nil {
 		d.t.Fatal(err)

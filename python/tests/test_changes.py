@@ -1,6 +1,7 @@
-"""Whatever a script changes in a module, a call gives the result of a plain loop, or a warning names the change."""
+"""Whatever a script changes in a module, a call gives the result of a plain loop, or an error or a warning names the change."""
 
 import ast
+import re
 
 import pytest
 from conftest import run_script, start_script, write
@@ -90,30 +91,33 @@ CHANGES = [
     ("lib.connect()", "lib.unchanged()", "", ""),
     ("lib.DATA = pathlib.Path('/abs/other')", "str(lib.DATA)", "", "lib.DATA"),
     ("lib.TEXT = '/abs/other'", "lib.TEXT", "", "lib.TEXT"),
-    ("lib.LOCKED['n'] = 2", "lib.LOCKED['n']", "lib.LOCKED", ""),
     ("lib.HIDDEN = 2", "getattr(lib, 'HID' + 'den'.upper())", "", ""),
     ("lib.helper = lambda: 2", "lib.helper()", "", ""),
     ("lib.Model.name = 'new'", "vars(lib.Model)['name']", "", ""),
-    ("del lib.Model.gone", "hasattr(lib.Model, 'gone')", "lib.Model.__dict__", ""),
     ("lib.Model.score = lambda self: 2", "lib.Model().score()", "", ""),
     ("lib.Model.__len__ = lambda self: 2", "len(lib.Model())", "", ""),
     ("lib.Model.size = property(lambda self: 2)", "lib.Model().size", "", ""),
-    ("lib.Model.wrapped = functools.wraps(lib.Model.wrapped)(lambda self: 2)", "lib.Model().wrapped()", "lib.Model.wrapped.__code__", ""),
-    ("lib.scale.__defaults__ = (2,)", "lib.scale()", "lib.scale.__defaults__", ""),
-    ("lib.Model.make.__func__.__defaults__ = (2,)", "lib.Model.make()", "lib.Model.make.__func__.__defaults__", ""),
-    ("lib.keyword.__kwdefaults__['k'] = 2", "lib.keyword()", "lib.keyword.__kwdefaults__", ""),
     ("lib.count.n = 2", "lib.count()", "", "lib.count.n"),
-    ("lib.tick()", "lib.tick()", "lib.tick.__closure__", ""),
     ("lib.show.register(int, lambda x: 'int')", "lib.show(1)", "", ""),
     ("class One(lib.Step):\n def run(self): return 1", "[c().run() for c in lib.Step.__subclasses__()], list(lib.Step.by_name)", "", ""),
     ("class Two(lib.Listed): pass", "[c is Two for c in lib.Listed.every]", "", ""),
     ("own = functools.singledispatch(lambda x: own(0) + 1)\nown.register(int, lambda x: 1)", "own('')", "", ""),
-    ("del lib.GONE", "hasattr(lib, 'GONE')", "lib.GONE", ""),
     ("lib.settings().rate = 2", "lib.settings().rate", "lib.settings()", ""),
-    ("lib._USER.set('b')", "lib._USER.get()", "lib._USER", ""),
-    ("lib._LOCAL.n = 2", "getattr(lib._LOCAL, 'n', 1)", "lib._LOCAL", ""),
     ("lib.Printer.show.register(int, lambda self, x: 'int')", "lib.Printer().show(1)", "", ""),
     ("decimal.getcontext().prec = 50", "str(decimal.Decimal(1) / 3)", "", ""),
+]
+# The change, an expression that sees it, and the name in the error.
+UNSENDABLE = [
+    ("lib.LOCKED['n'] = 2", "lib.LOCKED['n']", "lib.LOCKED"),
+    ("del lib.Model.gone", "hasattr(lib.Model, 'gone')", "lib.Model.__dict__"),
+    ("lib.Model.wrapped = functools.wraps(lib.Model.wrapped)(lambda self: 2)", "lib.Model().wrapped()", "lib.Model.wrapped.__code__"),
+    ("lib.scale.__defaults__ = (2,)", "lib.scale()", "lib.scale.__defaults__"),
+    ("lib.Model.make.__func__.__defaults__ = (2,)", "lib.Model.make()", "lib.Model.make.__func__.__defaults__"),
+    ("lib.keyword.__kwdefaults__['k'] = 2", "lib.keyword()", "lib.keyword.__kwdefaults__"),
+    ("lib.tick()", "lib.tick()", "lib.tick.__closure__"),
+    ("del lib.GONE", "hasattr(lib, 'GONE')", "lib.GONE"),
+    ("lib._USER.set('b')", "lib._USER.get()", "lib._USER"),
+    ("lib._LOCAL.n = 2", "getattr(lib._LOCAL, 'n', 1)", "lib._LOCAL"),
 ]
 
 
@@ -128,6 +132,15 @@ def test_script_changes(on):
     names = [anywhere or (remote if on != "local" else "") for *_, anywhere, remote in CHANGES]
     assert {line.split()[1] for line in stderr.splitlines() if line.startswith("warning: ")} - {"results"} == set(names) - {""}, stderr
     assert [(row, got, want) for row, name, got, want in zip(CHANGES, names, *ast.literal_eval(stdout)) if got != want and not name] == []
+
+
+@pytest.mark.parametrize("change, expression, name", UNSENDABLE, ids=[name for *_, name in UNSENDABLE])
+def test_changes_that_cannot_be_sent(on, change, expression, name):
+    write("lib.py", MODULE)
+    process = start_script(f"import functools, sheaf, lib\n{change}\nprint(*sheaf.map(lambda x: {expression}, [0], on={on!r}))")
+    stdout, stderr = process.communicate()
+    assert (process.returncode, stdout) == (1, ""), stderr
+    assert f"RuntimeError: {name} does not have the caller's value" in stderr
 
 
 def test_modules_that_the_function_imports(on):
@@ -208,10 +221,10 @@ def test_progress_bar_is_named():
 
 
 def test_workers_warn_once():
-    write("lib.py", "def f(x, k=1): return k")
+    write("lib.py", "import functools\n@functools.cache\ndef settings(): return [1]\ndef f(x): return settings()[0]")
     process = start_script("""
         import glob, os, time, sheaf, lib
-        lib.f.__defaults__ = (2,)
+        lib.settings()[0] = 2
         def meet(x):
             open(f"{x}.here", "w").close()
             while len(glob.glob("*.here")) < 2:
@@ -219,14 +232,22 @@ def test_workers_warn_once():
             return lib.f(x)
         list(sheaf.map(meet, [0, 1], jobs=2))
         """)
-    assert process.communicate()[1].count("warning: lib.f.__defaults__") == 1
+    assert process.communicate()[1].count("warning: lib.settings()") == 1
 
 
-def test_one_warning_for_an_imported_object():
-    write("config.py", "import threading, types\nsettings = types.SimpleNamespace(rate=1, lock=threading.Lock())")
+@pytest.mark.parametrize("lock, kind", [("threading.Lock()", "error"), ("None", "warning")])
+def test_one_message_for_an_imported_object(lock, kind):
+    write("config.py", f"import os, threading, types\nsettings = types.SimpleNamespace(rate=os.cpu_count(), lock={lock})")
     write("core.py", "import config\nfrom config import settings\ndef rate(x): return settings.rate, config.settings.rate")
-    script = "import core, sheaf\ncore.settings.rate = 2\nlist(sheaf.map(core.rate, [1]))"
-    assert start_script(script).communicate()[1].count("settings does not have the caller's value") == 1
+    stderr = start_script("""
+        import core, sheaf, sys
+        core.settings.rate = 0
+        try:
+            list(sheaf.map(core.rate, [1], on="ssh:local", interpreter=sys.executable))
+        except RuntimeError as error:
+            sys.exit(f"error: {error}")
+        """).communicate()[1]
+    assert re.findall(r"(\w+): \w+\.settings does not have the caller's value", stderr) == [kind], stderr
 
 
 def test_module_as_a_value():

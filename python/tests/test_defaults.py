@@ -5,11 +5,12 @@ import os
 import random
 import subprocess
 import sys
+from pathlib import Path
 
 import numpy as np
 import pytest
 import sheaf
-from conftest import run_script, write
+from conftest import run_script, start_script, write
 
 REMOTE = {"on": "ssh:local", "interpreter": sys.executable}
 
@@ -27,6 +28,30 @@ def test_a_copied_generator_must_not_advance(create):
 def test_a_generator_that_each_call_seeds():
     rng = random.Random()
     assert list(sheaf.map(lambda i: rng.seed(i) or rng.random(), range(2))) == [random.Random(i).random() for i in range(2)]
+
+
+def test_a_variable_called_seed_seeds_nothing():
+    write("draws.py", """
+        import random, numpy as np
+        seed = 1
+        rng, own = np.random.default_rng(seed), random.Random(seed)
+        def draw(item): return seed + rng.random()
+        def reseed(item):
+            own.seed(item)
+            return own.random()
+        """)
+    stdout = run_script("""
+        import draws, numpy as np, sheaf
+        seed = 2
+        rng = np.random.default_rng(seed)
+        for function in draws.draw, lambda item: seed + rng.random():
+            try:
+                print(*sheaf.map(function, range(4)))
+            except RuntimeError as error:
+                print("random generator" in str(error))
+        print(list(sheaf.map(draws.reseed, range(4))))
+        """)
+    assert stdout == f"True\nTrue\n{[random.Random(item).random() for item in range(4)]}\n"
 
 
 def test_the_generators_of_a_module():
@@ -62,6 +87,19 @@ def test_a_map_that_nothing_iterates_over_finishes():
     assert os.path.exists("0.txt") and os.path.exists("1.txt")
     failed = subprocess.run([sys.executable, "-c", "import sheaf\nsheaf.map(lambda i: 1 / i, [0])"], capture_output=True, text=True)
     assert failed.returncode == 1 and "ZeroDivisionError" in failed.stderr
+
+
+def test_a_map_that_fails_at_the_exit_lets_python_finish():
+    process = start_script("""
+        import atexit, sheaf
+        atexit.register(print, "earlier function")
+        log = open("log.txt", "w")
+        log.write("buffered")
+        sheaf.map(lambda i: 1 / i, [0])
+        """)
+    stdout, stderr = process.communicate()
+    assert process.returncode == 1 and "ZeroDivisionError" in stderr, stderr
+    assert (stdout, Path("log.txt").read_text()) == ("earlier function\n", "buffered")
 
 
 def test_a_remote_memmap_is_read_only():

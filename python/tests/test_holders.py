@@ -1,4 +1,4 @@
-"""Whatever holds a value, in the script or in a module: workers see a change or a warning names it, and resume sees it."""
+"""Whatever holds a value, in the script or in a module: workers see a change or a message names it, and resume sees it."""
 
 import ast
 import re
@@ -56,7 +56,7 @@ CACHES = [(f"@functools.{cache}\ndef H(*args, **kwargs): return [1]", f"H('other
           for cache in ("cache", "lru_cache", "lru_cache(typed=True)") for args in ("", "'a'", "1.5, k=(2, 3)")]
 
 SCRIPT = """
-import os, sheaf
+import os, re, sheaf
 from sheaf._resume import Survey, code_parts
 def digest(function):
     survey = Survey()
@@ -71,7 +71,16 @@ for i, change in enumerate(changes):
     exec(change)
     unseen += [i] * (digest(calls[i]) == before)
     assert calls[i]() == 2, change
-print([[value for value, _ in run()], unseen])
+raised = []
+while True:
+    try:
+        print([[value for value, _ in run()], unseen, raised])
+        break
+    except RuntimeError as error:  # it names one change; the others go on without that
+        i = int(re.match(r"\\S*?[HG](\\d+)x\\S* does not have the caller's value", str(error))[1])
+        assert i not in raised, error
+        raised.append(i)
+        calls[i] = lambda: None
 """
 
 
@@ -87,9 +96,9 @@ def test_holders(place):
     calls = ", ".join("lambda: " + row[2] for row in rows)
     stdout, stderr = start_script(f"{definitions}changes, calls = {changes!r}, [{calls}]{SCRIPT}").communicate()
     assert stdout and stderr.startswith("CHANGES\n"), stderr
-    values, unseen = ast.literal_eval(stdout)
+    values, unseen, raised = ast.literal_eval(stdout)
     warned = set(map(int, re.findall(r"(?m)^warning: \S*?[HG](\d+)x", stderr)))
-    assert {"silent": [table[i] for i, value in enumerate(values) if value != 2 and i not in warned],
+    assert {"silent": [table[i] for i, value in enumerate(values) if value != 2 and i not in {*warned, *raised}],
             "warned in vain": [table[i] for i in warned if values[i] == 2],
             "resumed": [table[i] for i in unseen if i >= len(CACHES)]} == {"silent": [], "warned in vain": [], "resumed": []}, stderr
 

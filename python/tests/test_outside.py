@@ -66,6 +66,10 @@ def test_memmap_is_shared():
     assert numpy.fromfile("out", "i4").tolist() == [0, 0, 0, 0, 3, 0, 0, 0, 2, 0, 0, 0, 1, 0, 4]
 
 
-def test_memmap_is_copied_to_other_machines(capsys):
-    sheaf._memmaps.Sharer(types.SimpleNamespace(local=False, in_place=False)).reduce(numpy.memmap("out", "i4", "w+", shape=2))
-    assert "what they write to it is lost" in capsys.readouterr().err
+def test_memmap_is_copied_to_other_machines():
+    array = numpy.memmap("out", "i4", "w+", shape=2)
+    array[:] = 1, 2
+    create, args = sheaf._memmaps.Sharer(types.SimpleNamespace(local=False, in_place=False)).reduce(array)
+    copy = create(*args)
+    array[0] = 3
+    assert (copy.tolist(), copy.flags.writeable) == ([1, 2], False)

@@ -74,7 +74,7 @@ USES = [
     ("mkdir @", "os.path.isdir('@')", "touch @/new", False),
     ("mkdir @; echo 1 >@/@", "open('@/@').read()", "echo 2 >@/@.png", False),
     ("echo 'see @.k' >@; echo 1 >@.k", "subprocess.getoutput('cat @')", "echo 2 >@.k", False),
-    ("echo 1 >~/.cache/@", "(pathlib.Path.home() / '.cache/@').read_text()", "echo 2 >~/.cache/@", False),
+    ("echo 1 >~/.cache/@", "(pathlib.Path.home() / '.cache/@').read_text()", "echo 2 >~/.cache/@", True),
     ("", "open('@.log', 'a').write('x')", "echo 2 >@.log", False),
 ]
 
@@ -199,9 +199,11 @@ def test_shared_and_temporary_files_repeat_nothing(capsys):
     write("log", "header")
     write("count", "edited")
     execute("rows.db", "DELETE FROM t")
+    assert (run()[1], capsys.readouterr().err) == ("", "3 of 3 items done, 0 to run\n")
     os.remove("gone")
-    assert run()[1] == ""
-    assert [line.split('"')[1::2] for line in capsys.readouterr().err.splitlines() if line.startswith("warning")] == [["gone"]]
+    with pytest.raises(sheaf.SheafError, match='(?s)^"gone" is gone.*accept=True'):
+        run()
+    assert run(accept=True)[1] == run()[1] == ""
 
 
 def test_listing_without_the_outputs_of_calls():
@@ -289,10 +291,15 @@ def test_what_a_call_misses(on, capsys):
         write(name, "x")
     names = ["FILE", "DIR", "FLAG", "UNWANTED", "SENT", "NOWHERE"]
     in_place = on in ("local", "slurm")
-    assert list(sheaf.map(work, names, on=on, ignore="unwanted")) == [in_place] * 4 + [True, False]
+    missed = [] if in_place else names[:3]
+    for name in missed:
+        with pytest.raises(sheaf.SheafError, match=f'(?s)looked for "{name.lower()}.*did not travel.*with_='):
+            list(sheaf.map(work, [name], on=on, ignore="unwanted"))
+    capsys.readouterr()
+    sent = [name.lower() for name in missed]
+    assert list(sheaf.map(work, names, on=on, ignore="unwanted", with_=sent)) == [True] * 3 + [in_place, True, False]
     stderr = capsys.readouterr().err
-    assert [name for name in names if f'"{name.lower()}' in stderr] == ([] if in_place else names[:3]), stderr
-    assert stderr.count("with_=") == (not in_place), stderr
+    assert [name for name in names if f'"{name.lower()}' in stderr] == [] and "with_=" not in stderr, stderr
 
 
 def test_other_working_directory(monkeypatch, work):

@@ -103,22 +103,25 @@ def test_state_directory_without_locks(code, monkeypatch):
 
 
 def test_inherited_variables(on):
+    inherits = on in ("local", "slurm")
+    looked_up = ["SSH_TTY", "API_KEY"] if inherits else ["SSH_TTY"]  # the lookup of a credential that stays behind raises
     write("main.py", f"""
         import os, sheaf
         def work(name):
-            return os.environ.copy() and [os.getenv(key, "none") for key in ("SSH_TTY", "API_KEY", name)][-1], os.urandom(8).hex()
+            return os.environ.copy() and [os.getenv(key, "none") for key in (*{looked_up}, name)][-1], os.urandom(8).hex()
         print(*list(sheaf.map(work, ["RATE"], resume="v1", on={on!r}))[0])
         """)
 
     def run(**env):
-        process = subprocess.run([sys.executable, "main.py"], env=os.environ | env, capture_output=True, text=True, check=True)
+        process = subprocess.run([sys.executable, "main.py"], env=os.environ | env, capture_output=True, text=True)
+        assert process.returncode == ("RATE" in env and not inherits), process.stderr
         return process.stdout.split(), process.stderr
 
     first = run(SSH_TTY="1", API_KEY="1", OTHER="1")[0]
     assert run(SSH_TTY="2", API_KEY="2", OTHER="2")[0] == first
-    (value, _), stderr = run(RATE="2")
+    words, stderr = run(RATE="2")
     assert "0 of 1 item done, 1 to run: $RATE changed" in stderr
-    assert (value, "env=['RATE']" in stderr) == (("2", False) if on in ("local", "slurm") else ("none", True))
+    assert (words[:1], 'env=["RATE"]' in stderr) == ((["2"], False) if inherits else ([], True))
 
 
 def test_time_zone():

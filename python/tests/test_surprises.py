@@ -1,8 +1,10 @@
 """Where a map differs from a loop it says so, and only there."""
 
+import ast
 import importlib
 import os
 import random
+import re
 import sys
 
 import sheaf
@@ -27,20 +29,28 @@ def test_what_stays_behind_is_named(on, monkeypatch):
     stdout, stderr = start_script(f"""
         import os, sheaf
         with sheaf.Executor(on={on!r}) as pool:
-            for _ in range(2):
-                found = pool.submit(lambda: (os.path.exists("stop.txt"), os.getenv("MODE"))).result()
-        print(*found)
+            for call in [lambda: os.path.exists("stop.txt"), lambda: os.getenv("MODE")] * 2:
+                future = pool.submit(call)
+                print(repr(str(future.exception() or future.result())))
         """).communicate()
-    assert stderr.count("with_=['stop.txt']") == stdout.count("False"), stderr
-    assert stderr.count("env=['MODE']") == stdout.count("None") and len(stdout.split()) == 2, stderr
+    results = list(map(ast.literal_eval, stdout.splitlines()))
+    if on in ("local", "slurm"):
+        assert results == ["True", "fast"] * 2, stderr
+    else:
+        assert [re.findall(r"(?:with_|env)=\[.*?\]", text) for text in results] == [["with_=['stop.txt']"], ['env=["MODE"]']] * 2, stdout
 
 
 def test_unused_map(capsys):
     sheaf.map(abs, [1]).close()
     next(sheaf.map(abs, [1, 2]))
     assert capsys.readouterr().err == ""
-    sheaf.map(abs, [1])
-    assert "list(sheaf.map(...))" in capsys.readouterr().err
+    process = start_script("""
+        import sheaf, time
+        sheaf.map(time.sleep, [3600]).close()
+        next(sheaf.map(time.sleep, [0, 3600], batch_size=1))
+        sheaf.map(print, ["unused"])
+        """)
+    assert process.communicate(timeout=60) == ("unused\n", "")
 
 
 def test_pool_in_a_worker():
