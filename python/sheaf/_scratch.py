@@ -29,6 +29,15 @@ def main_classes() -> list[str]:
     return [name for name, value in values if issubclass(type(value), type) and value.__qualname__ == name]
 
 
+def _may_travel(entry: str, sent: list[str]) -> bool:
+    """Reports whether an entry of sys.path has files that travel. A call that searched any other would fail for missing it."""
+    def is_within(path: str, directory: str) -> bool:
+        return os.path.join(os.path.abspath(path), "").startswith(os.path.join(os.path.abspath(directory), ""))
+
+    modules = [file for module in list(sys.modules.values()) if isinstance(file := getattr(module, "__dict__", {}).get("__file__"), str)]
+    return any(is_within(entry, path) for path in [".", *sent]) or any(is_within(path, entry) for path in [".", *sent, *modules])
+
+
 class Scratch:
     """For other machines it is in the working directory, from where files travel or are shared."""
 
@@ -62,13 +71,13 @@ class Scratch:
             file.writelines(parts)
         return f"{self.name}/{name}"
 
-    def write_task(self, **task: Any) -> None:
-        """Writes the settings of the worker."""
+    def write_task(self, sent: list[str], **task: Any) -> None:
+        """Writes the settings of the worker. sent has the paths of `with_`."""
         if self._in_place:
             path = [os.path.abspath(entry) for entry in sys.path]
         else:
             path = [os.path.relpath(entry or ".").replace(os.sep, "/") for entry in sys.path
-                    if not is_installed(entry) and not is_of_interpreter(entry)]
+                    if not is_installed(entry) and not is_of_interpreter(entry) and _may_travel(entry, sent)]
         task.update(version="%d.%d" % sys.version_info[:2], path=path, main_classes=main_classes(), results=self.name + "/results")
         task.update(argv=sys.argv, local=self._local, in_place=self._in_place)
         script = getattr(sys.modules["__main__"], "__file__", None)

@@ -102,6 +102,14 @@ def test_a_map_that_fails_at_the_exit_lets_python_finish():
     assert (stdout, Path("log.txt").read_text()) == ("earlier function\n", "buffered")
 
 
+def test_an_unused_directory_of_modules_is_not_missed(monkeypatch):
+    write("libs/unused.py", "")
+    write("project/note", "")
+    monkeypatch.syspath_prepend(os.path.abspath("libs"))
+    monkeypatch.chdir("project")
+    assert list(sheaf.map(abs, [-1], **REMOTE)) == [1]
+
+
 def test_a_remote_memmap_is_read_only():
     array = np.memmap("array", "u1", "w+", shape=2)
     assert list(sheaf.map(lambda i: int(array[i]), [0], **REMOTE)) == [0]

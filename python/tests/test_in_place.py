@@ -10,24 +10,32 @@ from conftest import processes, run_script, start_script, wait_until, write
 
 
 @pytest.mark.parametrize("items", [sheaf.files, lambda *names: [Path(name) for name in names]])
-def test_edits_in_place_are_not_repeated(items, capsys):
-    def run(by):
-        list(sheaf.map(lambda path: Path(path).write_text(str(int(Path(path).read_text()) // by)), items("a", "b"), resume="v1"))
+def test_edits_in_place_are_not_repeated(items):
+    def run(by, **options):
+        list(sheaf.map(lambda path: Path(path).write_text(str(int(Path(path).read_text()) // by)), items("a", "b"), resume="v1", **options))
         return [Path(name).read_text() for name in "ab"]
 
     for name in "ab":
         write(name, "800")
     assert run(2) == run(2) == ["400", "400"]
     write("b", "80")
-    assert run(4) == ["400", "20"]
-    assert 'already changed by a task: "a"\n' in capsys.readouterr().err
+    with pytest.raises(sheaf.SheafError, match='(?s)out of date.*"a".*accept=True'):
+        run(4)
+    assert run(4, accept=True) == run(4) == ["400", "20"]
 
 
 def test_edit_in_place_is_not_repeated_for_a_changed_file():
-    write("a", "a")
-    for suffix in "122":
+    def run(suffix, **options):
         write("suffix.txt", suffix)
-        list(sheaf.map(lambda path: path.write_text(path.read_text() + Path("suffix" + ".txt").read_text()), [Path("a")], resume="v1"))
+        list(sheaf.map(lambda path: path.write_text(path.read_text() + Path("suffix" + ".txt").read_text()), [Path("a")], resume="v1",
+                       **options))
+
+    write("a", "a")
+    run("1")
+    with pytest.raises(sheaf.SheafError, match="out of date"):
+        run("2")
+    run("2", accept=True)
+    run("2")
     assert Path("a").read_text() == "a1"
 
 

@@ -103,6 +103,9 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 		return err
 	}
 	c.recorder = recorder
+	if err := progress.Err(); err != nil {
+		return sheaf.Conflict.New(err.Error())
+	}
 	if !untraceable {
 		c.trace = resume.NewTraceRequest(c.req, progress)
 	}
