@@ -25,7 +25,7 @@ type change struct {
 	show, result string
 }
 
-// gateScript makes the second task wait. Traces ignore ~/.cache.
+// gateScript makes the second task wait. In ~/.cache, only files that a task reads count.
 const gateScript = `mkdir ~/.cache/first 2>/dev/null && exit
 touch ~/.cache/waiting
 until [ -e ~/.cache/go ]; do sleep 0.01; done
@@ -94,8 +94,8 @@ func TestChangedInputs(t *testing.T) {
 		"in a flag": {setup: "echo s/1/x/p >../s.sed", task: "sed -nf../s.sed {}", edit: "echo s/1/y/p >../s.sed", ran: "a b",
 			reason: `s.sed" changed`},
 		"hidden": {setup: "mkdir .conf; echo 1 >.conf/x; echo 'cat .conf/x' >s.sh", task: script, edit: "echo 2 >.conf/x", ran: "a b"},
-		"cache": {setup: "echo 1 >~/.cache/x; echo 'cat ~/.cache/x' >s.sh", task: script, edit: "echo 2 >~/.cache/x",
-			result: "1 1"},
+		"cache": {setup: "echo 1 >~/.cache/x; echo 'cat ~/.cache/x' >s.sh", task: script, edit: "echo 2 >~/.cache/x", ran: "a b",
+			reason: `.cache/x" changed`},
 		"named by a file": {setup: "echo x >../g; echo ../g >k", task: "cat $(cat k)", edit: "echo y >../g", ran: "a b",
 			reason: `/g" changed`},
 		"module above the project": {task: "python3 m.py", edit: "echo 'print(22)' >../ext/v.py", ran: "a b", reason: `v.py" changed`,
@@ -156,10 +156,7 @@ func TestEditsDuringARun(t *testing.T) {
 
 // TestChangedOutputs: a task runs again if a file that only it has written differs. Shared files repeat nothing.
 func TestChangedOutputs(t *testing.T) {
-	const (
-		computed = "cat {} >res/x$(basename {})"
-		missing  = `cannot find 1 file that finished tasks have added to: "all"`
-	)
+	const computed = "cat {} >res/x$(basename {})"
 	runChanges(t, "", map[string]change{
 		"deleted": {setup: "mkdir res", task: computed, edit: "rm res/xb", ran: "b", reason: `"res/xb" is gone`},
 		"by another command": {setup: "mkdir res", task: computed, ran: "a", reason: `"res/xa" changed`,
@@ -187,7 +184,7 @@ func TestChangedOutputs(t *testing.T) {
 		"temporary": {task: "cp {} tmp; cat tmp; rm tmp", edit: "echo 3 >c/a", ran: "a"},
 
 		"edited log":     {task: "cat {} >>all", edit: "echo 3 >all", show: "cat all", result: "3"},
-		"deleted log":    {task: "cat {} | tee -a all", edit: "rm all", warning: missing, result: "1 2"},
+		"deleted log":    {task: "cat {} | tee -a all", edit: "rm all; exits 2 r -resume; r -resume -accept", result: "1 2"},
 		"appended again": {task: "cat {} >>all", edit: "echo 3 >c/a", ran: "a", show: "cat all", result: "1 2 3"},
 		"overwritten":    {task: "cat {} >all", edit: "echo 3 >c/c", ran: "c", warning: `several tasks have overwritten 1 file: "all"`},
 	})

@@ -16,8 +16,8 @@ func TestCheckpoints(t *testing.T) {
 	t.Parallel()
 	const task = `state=$SHEAF_CHECKPOINT_DIR/link; [ -L $state ] || ln -s $SHEAF_CHECKPOINT_DIR/state $state; printf %s "$1" >> $state
 trap 'sleep 2.2; printf s >> $state; exit 0' TERM
-if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
-[ "$1" != "$FAIL" ] && cat $state && echo
+if [ "$1" = "$_BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
+[ "$1" != "$_FAIL" ] && cat $state && echo
 `
 	const line = `agent run -sweep x=a,b -j 1 -checkpoint -resume -- sh task.sh {x}`
 	p := newProject(t, map[string]string{"task.sh": task})
@@ -28,7 +28,7 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 			t.Errorf("got %q and %q, want %q; want a warning: %v", got.Stdout, got.Stderr, want, warns)
 		}
 	}
-	cmd := p.command(line, "BLOCK=b")
+	cmd := p.command(line, "_BLOCK=b")
 	process, err := harness.StartProcess(cmd, filepath.Join(p.root, "log"))
 	p.check(err)
 	defer process.Kill()
@@ -43,14 +43,14 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 	expect("a\nbsb\n", true) // from the journal
 
 	p.write("task.sh", task+"# changed\n")
-	p.mustRun("exits 3 "+line, "FAIL=a")
+	p.mustRun("exits 3 "+line, "_FAIL=a")
 	p.write("task.sh", task+"# changed again\n")
 	expect("a\nb\n", false)
 
-	const files = `agent run 'in/*' -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; cat {} >> $s; ! printenv FAIL && cat $s'`
+	const files = `agent run 'in/*' -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; cat {} >> $s; ! printenv _FAIL && cat $s'`
 	p.write("in/changed", "old ")
 	p.write("in/same", "same ")
-	p.mustRun("exits 3 "+files, "FAIL=1")
+	p.mustRun("exits 3 "+files, "_FAIL=1")
 	p.write("in/changed", "newer ")
 	if got, want := p.mustRun(files).Stdout, "newer same same "; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -61,11 +61,11 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 func TestCheckpointsAndSettings(t *testing.T) {
 	t.Parallel()
 	const line = `agent run a.in -env V -checkpoint -resume -- ` +
-		`'s=$SHEAF_CHECKPOINT_DIR/s; echo $V >> $s; cat $s {}; [ -z $(printenv FAIL) ]'`
+		`'s=$SHEAF_CHECKPOINT_DIR/s; echo $V >> $s; cat $s {}; [ -z $(printenv _FAIL || true) ]'`
 	p := newProject(t, map[string]string{"a.in": "", "params.cfg": "old"})
-	p.mustRun("exits 3 "+line, "V=1", "FAIL=1")
+	p.mustRun("exits 3 "+line, "V=1", "_FAIL=1")
 	p.write("params.cfg", "newer")
-	if got := p.mustRun("exits 3 "+line, "V=1", "FAIL=1"); got.Stdout != "1\n1\n" || strings.Contains(got.Stderr, "warning") {
+	if got := p.mustRun("exits 3 "+line, "V=1", "_FAIL=1"); got.Stdout != "1\n1\n" || strings.Contains(got.Stderr, "warning") {
 		t.Errorf("got %q and %q, want a task that continues, and no warning", got.Stdout, got.Stderr)
 	}
 	for _, value := range []string{"2", "3"} {
@@ -80,9 +80,9 @@ func TestCheckpointsAndSettings(t *testing.T) {
 func TestCheckpointsAndDerivedFiles(t *testing.T) {
 	t.Parallel()
 	const line = `agent run '*.in' -checkpoint -resume -- ` +
-		`'s=$SHEAF_CHECKPOINT_DIR/s; cat {.}.conf >> $s; echo >> {.}.log; [ -z "$(printenv FAIL)" ] && cat $s'`
+		`'s=$SHEAF_CHECKPOINT_DIR/s; cat {.}.conf >> $s; echo >> {.}.log; [ -z "$(printenv _FAIL)" ] && cat $s'`
 	p := newProject(t, map[string]string{"a.in": "", "a.conf": "old ", "b.in": "", "b.conf": "same ", "b.log": ""})
-	p.mustRun("exits 3 "+line, "FAIL=1")
+	p.mustRun("exits 3 "+line, "_FAIL=1")
 	p.write("a.conf", "newer ")
 	if got, want := p.mustRun(line).Stdout, "newer same same "; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -25,7 +25,8 @@ var (
 // countLine matches all that -q may hide.
 var countLine = regexp.MustCompile(`(?m)^\d+ of \d+ items? done, \d+ to run(: .*)?\n`)
 
-// workScript is the task. It fails for the item $FAIL, and blocks halfway for the item $BLOCK.
+// workScript is the task. It fails for the item $_FAIL, and blocks halfway for the item $_BLOCK. Variables with such
+// names repeat nothing.
 const workScript = `#!/bin/sh
 . ./lib.sh
 mode=$1 out=$2
@@ -33,8 +34,8 @@ shift 2
 pause() {
 	for f; do
 		echo "$f" >>"$CALLS"
-		[ "$f" != "$FAIL" ] || exit 1
-		[ "$f" != "$BLOCK" ] || { echo blocked >&2; : >"$HOME/blocked"; exec sleep 600; }
+		[ "$f" != "$_FAIL" ] || exit 1
+		[ "$f" != "$_BLOCK" ] || { echo blocked >&2; : >"$HOME/blocked"; exec sleep 600; }
 	done
 }
 case $mode in
@@ -85,15 +86,16 @@ var scenarios = []scenario{
 	{name: "rows",
 		line: `(echo path; find in -type f | sort) >../rows.csv; ` +
 			`agent run FLAGS -rows ../rows.csv -o out -- ./work.sh file {out} {path}`},
-	{name: "parts", line: `agent run FLAGS 'in/**/*.txt' -- './work.sh print - {} && { cat {.}_*.part {//}/conf/* 2>/dev/null; :; }'`,
-		parts: true},
+	{name: "parts", parts: true,
+		line: `agent run FLAGS 'in/**/*.txt' -- './work.sh print - {} && { cat {.}_*.part {//}/conf/* 2>/dev/null || :; }'`},
 	{name: "modify", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh modify - {}`, destructive: true},
 	{name: "consume", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh consume - {}`, destructive: true},
 	{name: "appends", line: `agent run FLAGS 'in/**/*.txt' -- 'cat {} >>all.log; ./work.sh print - {}'`, appends: true},
 	{name: "products", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh copy - {}`, product: ".copy"},
 	{name: "values", reverts: true,
 		line: `(echo name,v; for f in in/*/*.txt; do echo "${f%.txt},$(cat "$f")"; done) >../rows.csv; ` +
-			`agent run FLAGS -rows ../rows.csv -- 'echo {v} >{name}.v; ./work.sh pause - "$(printf %s.txt {name})"'`},
+			`agent run FLAGS -rows ../rows.csv -ignore 'in/*/*.txt' -- ` + // otherwise -resume asks whether a plain run has read them
+			`'echo {v} >{name}.v; ./work.sh pause - "$(printf %s.txt {name})"'`},
 	{name: "commands", reverts: true,
 		line: `(for f in in/*/*.txt; do printf 'cat %q >%q.s; ./work.sh print - %q\n' "$f" "$f" "$f"; done; ` +
 			`printf cat; printf ' %q.s' in/*/*.txt; echo ' >all'; echo 'cat all >final') >../list; agent run FLAGS -j 1 -- {} <../list`},
@@ -311,7 +313,7 @@ func (h *history) attempt() {
 		got := h.run(h.withFlags(flags))
 		h.checkCode(got.Code, 0, got.Stderr)
 	case 1:
-		got, want := h.run(h.withFlags(flags), "FAIL="+item), 0
+		got, want := h.run(h.withFlags(flags), "_FAIL="+item), 0
 		if slices.Contains(got.calls, item) {
 			want = 3
 		}
@@ -346,7 +348,7 @@ func (h *history) interrupt(flags, item string, signal syscall.Signal) {
 	if flags += " -j 3"; h.destructive {
 		flags = strings.Replace(flags, "3", "1", 1)
 	}
-	cmd := h.command(h.withFlags(flags), "BLOCK="+item)
+	cmd := h.command(h.withFlags(flags), "_BLOCK="+item)
 	process, err := harness.StartProcess(cmd, filepath.Join(h.root, "log"))
 	h.check(err)
 	defer process.Kill()

@@ -191,6 +191,7 @@ func (o *oracle) line(flags string) string {
 
 // resume runs the command to its end.
 func (o *oracle) resume(flags ...string) {
+	o.restoreLog()
 	want := o.invalidate()
 	// The name of a temporary file is free for the user.
 	finished := slices.Collect(maps.Keys(o.records))
@@ -205,11 +206,23 @@ func (o *oracle) resume(flags ...string) {
 	o.compareResults(got.Stdout)
 }
 
+// restoreLog checks that no task starts while the log lacks the parts of finished items, and then writes a new one.
+func (o *oracle) restoreLog() {
+	if !o.shares || o.exists("log") || len(o.findStale()) == len(o.items()) {
+		return
+	}
+	if got := o.mustRun("exits 2 " + o.line(o.flags)); len(got.calls) > 0 || !strings.Contains(got.Stderr, `"log" is gone`) {
+		o.t.Fatalf("got the tasks %q and %q, want only an error about the log", got.calls, got.Stderr)
+	}
+	o.set("log", edited)
+}
+
 // interrupt sends a signal while a task is halfway. With one slot, exactly the tasks before it have finished.
 func (o *oracle) interrupt(signal syscall.Signal) {
 	for len(o.findStale()) < 2 {
 		o.touchItem()
 	}
+	o.restoreLog()
 	want := o.invalidate()
 	finished := o.random.IntN(len(want))
 	block := "../block-" + want[finished]

@@ -13,7 +13,7 @@ func TestOriginals(t *testing.T) {
 		large   = `truncate -s 1025M c/big; r() { agent run c/ -resume "$@" -- 'echo $$ 1<>{}/big; echo ran'; }; r; `
 	)
 	runScripts(t, map[string]script{
-		"pinned, with a file to touch": {line: editDir + "r -rerun; cat c/a", stdout: "x1\n", want: `changed by a task: "c/a"`},
+		"pinned, with a file to touch": {line: editDir + "exits 3 r -rerun; cat c/a", stdout: "x1\n", want: `have edited files: "c/a"`},
 		"copied once": {line: editDir + "for n in d e; do echo >c/$n; r; done; cat c/a .sheaf-replaced-*/c/a",
 			stdout: "xxx1\nx1\n"},
 		"no copy in a dry run": {line: editDir + "echo >c/d; r -dry-run >/dev/null; ls -A",
@@ -75,7 +75,8 @@ func TestOutputsOfPinnedTasks(t *testing.T) {
 		"undone": {line: start("-o o", edit) + "echo new >k; exits 3 r; exits 3 r; echo old >k; r", stdout: onlyB + none + onlyB},
 		"combinations": {line: "for i in 1 2; do agent run c/a -sweep w=x,y -j 1 -resume -- sed -i s/^/{w}/ {}; done; cat c/a",
 			stdout: "yx1\n"},
-		"stdout":   {line: start("", "sed -i s/^/x/ {}; cat k") + "echo new >k; run", stdout: "old\nold\n", want: "not repeating"},
+		"stdout": {line: start("", "sed -i s/^/x/ {}; cat k") + "echo new >k; exits 3 run", stdout: "old\nold\n",
+			want: "add -accept; to run the tasks again, touch"},
 		"consumed": {line: start("-o o", "cat k {} >{out}; rm {}") + "echo new >k; rm o/a; echo 3 >c/c; r", stdout: onlyC},
 	})
 }
@@ -112,15 +113,15 @@ func TestOriginalsInOtherShapes(t *testing.T) {
 		"a row names a directory": {line: task("-sweep d=c", "cat {d}/* >all; rm -f {d}/*") + "r -rerun; cat all; echo 3 >c/a; r; cat all",
 			stdout: "1\n2\n3\n"},
 		"two rows edit one file": {line: task("-sweep f=c/a -sweep n=y,z", "sed -i s/^/{n}/ {f}") + "r; r; cat c/a", stdout: "zy1\n"},
-		"renamed and edited": {line: task("c/", "mv c/a c/a.j; "+edit+"{}/*.j") + "echo >c/d; r; cat .sheaf-replaced-*/c/a.j",
+		"renamed and edited": {line: task("c/", "mv c/a c/a.j || true; "+edit+"{}/*.j") + "echo >c/d; r; cat .sheaf-replaced-*/c/a.j",
 			stdout: "x1\n"},
-		"unpacked and packed": {line: "gzip c/*; " + task("c/", "gunzip {}/*; "+edit+"c/?; gzip c/?") + "r -rerun; zcat c/a",
+		"unpacked and packed": {line: "gzip c/*; " + task("c/", "gunzip {}/*; "+edit+"c/?; gzip c/?") + "exits 3 r -rerun; zcat c/a",
 			stdout: "x1\n"},
-		"through a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", edit+"{}/*") + "r -rerun; cat c/a; echo >d/n; r; " +
+		"through a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", edit+"{}/*") + "exits 3 r -rerun; cat c/a; echo >d/n; r; " +
 			"cat .sheaf-replaced-*/c/a", stdout: "x1\nx1\n"},
-		"in the place of a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", "sed -i s/^/x/ {}/*") + "r -rerun; cat d/a",
+		"in the place of a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", "sed -i s/^/x/ {}/*") + "exits 3 r -rerun; cat d/a",
 			stdout: "x1\n"},
-		"the working directory": {line: task(".", edit+"{}/c/a") + "r -rerun; cat c/a", stdout: "x1\n"},
+		"the working directory": {line: task(".", edit+"{}/c/a") + "exits 3 r -rerun; cat c/a", stdout: "x1\n"},
 		"looked at":             {line: task("c/", edit+"{}/a") + "touch c/.DS_Store; r; r; cat c/a", stdout: "x1\n"},
 		"the copy has moved back": {line: task("c/", edit+"{}/a") +
 			"echo >c/d; r; mv .sheaf-replaced-*/c/a c; r; cat .sheaf-replaced-*/c/a", stdout: "x1\n"},

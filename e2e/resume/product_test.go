@@ -18,8 +18,10 @@ func TestProducts(t *testing.T) {
 		"groups": {line: `agent run 'c/*' -group-by '(c)/' -sweep q=1,2 -- echo {key} {q} {}`, stdout: "c 1 c/a c/b\nc 2 c/a c/b\n"},
 		"new row": {line: rows + "r 1/2,3; sed -i '1a a,y' t.csv; r 3; r 1/2,3; cat o/m=1%2F2/a; cut -d, -f1,3 o/results.csv | xargs",
 			stdout: "a y\nid,m a,1/2 a,3 b,1/2 b,3\n", calls: "a1/2 a3 b1/2 b3"},
-		"numbered rows":    {line: rows + "agent run -rows t.csv -sweep m=1,2 -o o -- touch {out}; ls o/*/*", stdout: "o/m=1/1\no/m=2/1\n"},
-		"name of a column": {line: rows + "exits 2 agent run -rows t.csv -sweep id=1 -- echo", want: "both a column and a parameter"},
-		"batches":          {line: "exits 2 agent run 'c/*' -n 2 -sweep q=1 -- echo", want: "cannot multiply the batches"},
+		"numbered rows": {line: rows + "agent run -rows t.csv -header 1 -sweep m=1,2 -o o -- touch {out}; ls o/*/*",
+			stdout: "o/m=1/1\no/m=2/1\n"},
+		"name of a column": {line: rows + "exits 2 agent run -rows t.csv -header 1 -sweep id=1 -- echo",
+			want: "both a column and a parameter"},
+		"batches": {line: "exits 2 agent run 'c/*' -n 2 -sweep q=1 -- echo", want: "cannot multiply the batches"},
 	})
 }

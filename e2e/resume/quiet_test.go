@@ -8,7 +8,7 @@ func TestQuietNotes(t *testing.T) {
 	scripts := map[string]script{
 		"routine":     {line: `r 'c/*' -- cat; echo 3 | tee c/a >c/c; r 'c/*' -- cat`, stdout: "1\n2\n3\n2\n3\n", quiet: true},
 		"variable":    {line: "r c/a -- true; K=1 r c/a -- true", want: "variables have changed"},
-		"header":      {line: `printf 's1,x\ns2,y\n' >n.csv; r -rows n.csv -- true {1} {2}`, want: "gets no task"},
+		"header":      {line: `printf 's1,x\ns2,y\n' >n.csv; exits 2 r -rows n.csv -- true {1} {2}`, want: "add -no-header"},
 		"no output":   {line: `r 'c/*' -o o -- true {} {out}`, want: "2 tasks succeeded without a file"},
 		"a filter":    {line: `r 'c/*' -o o -- '[ {/} = a ] || cp {} {out}'; ls o`, stdout: "b\n", quiet: true},
 		"shared file": {line: `r 'c/*' -- 'cat {} >all'`, want: `several tasks have overwritten 1 file: "all"`},

@@ -3,11 +3,11 @@ package resume
 import "testing"
 
 // counted defines go, which runs $command with some flags and prints the tally. `stop ITEM FLAG...` is a go in which the task of that
-// item interrupts the run, and neither finishes nor appears in the tally.
-const counted = `go() { checked bash -c 'pid=$$ exec "$0" "$@"' "$0" run 'c/?' -j 1 -resume "$@" -- "[ {} != \"\$(printenv stop)\" ] ||
-	{ kill -INT \$(printenv pid); sleep 600; }; ` + announce + `$command" 2>../err >../out
+// item interrupts the run, and neither finishes nor appears in the tally. Variables that begin with _ repeat nothing.
+const counted = `go() { checked bash -c '_pid=$$ exec "$0" "$@"' "$0" run 'c/?' -j 1 -resume "$@" -- "[ {} != \"\$(printenv _stop)\" ] ||
+	{ kill -INT \$(printenv _pid); sleep 600; }; ` + announce + `$command" 2>../err >../out
 	` + tally + ` ../err; }
-stop() { stop=$1 exits 130 go "${@:2}"; }; `
+stop() { _stop=$1 exits 130 go "${@:2}"; }; `
 
 // The tallies of runs with two tasks that stop at c/a and at c/b.
 const (
@@ -37,10 +37,11 @@ func TestNeedlessRepeatsAreCheap(t *testing.T) {
 			echo 1 >conf; go`, stdout: both + stoppedAtA + both},
 		"-rerun holds nothing": {line: reads + `stop c/a -rerun; exits 1 grep -c 'continue.*-rerun' ../err; go`,
 			stdout: both + stoppedAtA + "0\n" + both},
-		"-rerun spares consumed items": {line: counted + `command='[ {} = c/a ] || echo x >>{}'; go; go -rerun; cat c/b`,
+		"-rerun spares consumed items": {line: counted + `command='[ {} = c/a ] || echo x >>{}'; go; exits 3 go -rerun; cat c/b`,
 			stdout: both + onlyA + "2\nx\n"},
-		"-rerun adds a trace": {line: counted + `command='cat co$(echo nf)'; echo 1 >conf; go -no-trace; echo 2 >conf; go
-			grep -c '"conf" changed.*-rerun' ../err; go -rerun; echo 3 >conf; go`, stdout: both + none + "1\n" + both + both},
+		"-rerun adds a trace": {line: counted + `command='cat co$(echo nf)'; echo 1 >conf; go -no-trace; echo 2 >conf
+			go -no-trace; grep -c '"conf" changed.*-rerun' ../err; exits 2 go; grep -c '"conf" has changed' ../err
+			go -rerun; echo 3 >conf; go`, stdout: both + none + "1\n\n1\n" + both + both},
 		"-accept": {line: named + `echo 2 >conf; echo 3 >c/a; go -accept; go; cat c/?.out; echo 1 >conf; go`,
 			stdout: both + onlyA + none + "2\n3\n1\n2\n" + both},
 		"-accept with outputs": {line: named + `echo mine >c/a.out; rm c/b.out; go -accept; go; cat c/a.out`,
@@ -61,8 +62,8 @@ func TestRolesOfFiles(t *testing.T) {
 	t.Parallel()
 	const large = `head -c 17M /dev/zero >big; `
 	runScripts(t, map[string]script{
-		"a failed task shares a file": {line: counted + `command='echo {} >la$(echo st); [ {} = c/a ] || [ -n "$(printenv ok)" ]'
-			exits 3 go; ok=1 go; go`, stdout: both + onlyB + none},
+		"a failed task shares a file": {line: counted + `command='echo {} >la$(echo st); [ {} = c/a ] || printenv _ok'
+			exits 3 go; _ok=1 go; go`, stdout: both + onlyB + none},
 		"a failed task has written a name of a listing": {line: counted + `command='ls; [ {} = c/a ] || ! touch core'
 			exits 3 go; exits 3 go`,
 			stdout: both + onlyB},
@@ -89,7 +90,7 @@ func TestRolesOfFiles(t *testing.T) {
 			cp -a big copy; mv copy big; go; touch big; go`, stdout: both + none + none + both},
 		"probed and listed files are not read": {line: counted + `mkdir data; truncate -s 2M data/x; touch -a -d 2001-01-01 data/x
 			command='ls -l data'; go; go; find data -type f -amin -60; touch -m data/x; go`, stdout: both + none + both},
-		"a directory becomes readable": {line: counted + `mkdir -p d/e; chmod 0 d/e; command='ls d/$(echo e); true'
+		"a directory becomes readable": {line: counted + `mkdir -p d/e; chmod 0 d/e; command='ls d/$(echo e) || true'
 			go; go; chmod 755 d/e; go`,
 			stdout: both + none + both},
 		"a server writes the outputs": {line: counted + `mkfifo ../in ../done

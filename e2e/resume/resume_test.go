@@ -29,8 +29,8 @@ func TestSteps(t *testing.T) {
 	const run, resume, onlyFailed = `agent run '*.txt' -- ./task`, `agent run '*.txt' -resume -- ./task`,
 		`agent run '*.txt' -only-failed -- ./task`
 	const all, printed = "a.txt b.txt c.txt", "<a.txt>\n<b.txt>\n<c.txt>\n"
-	const derived = `agent run '*.txt' -resume -- 'cat {.}.meta "ref/{.}".fa | tee -a {//}/log; ./task {}'`
-	const globbed = `agent run '*.txt' -resume -- 'ls -R {.}_*.in {.}.d {.}.{fa,fq} 2>&1; ./task {}'`
+	const derived = `agent run '*.txt' -resume -- 'cat {.}.meta "ref/{.}".fa | tee -a {//}/log || true; ./task {}'`
+	const globbed = `agent run '*.txt' -resume -- 'ls -R {.}_*.in {.}.d {.}.{fa,fq} 2>&1 || true; ./task {}'`
 	const redirected = `agent run '*.txt' -resume -- './task {} >res/{/}; cat {} > {.}.up'`
 	const expanded = `agent run a.txt -resume -- 'cat r{1..1} "$(pwd)"/r2 ${C:-r3} $(pwd)/{.}.x{1..1}; ./task {}'`
 	const editing = `agent run '*.txt' -j 1 -resume -- 'sh read.sh {}; ./task {}'`
@@ -222,7 +222,8 @@ func TestSteps(t *testing.T) {
 		"a file that tasks append to": {
 			{line: appending, calls: all},
 			{line: `rm err; ` + appending + ` 2>&1`, stdout: "3 of 3 items done, 0 to run\n"}, // it was empty
-			{line: `rm all; touch d.txt; ` + appending, calls: "d.txt", stderr: `have added to: "all"`},
+			{line: `rm all; touch d.txt; exits 2 ` + appending, stderr: `"all" is gone, and finished tasks have added to it`},
+			{line: strings.Replace(appending, " -- ", " -accept -- ", 1), calls: "d.txt"},
 			{line: `echo >all; ` + appending + ` 2>&1`, stdout: "4 of 4 items done, 0 to run\n"},
 		},
 		"a task is killed after it changed the file of its row": {
@@ -347,9 +348,10 @@ func TestWhileRunningAndKilled(t *testing.T) {
 // TestInterruptKeepsExitedTasks: tasks that have succeeded just before Ctrl-C do not run again, although more were waiting behind them.
 func TestInterruptKeepsExitedTasks(t *testing.T) {
 	t.Parallel()
-	const line = `agent run '*.txt' -j 1 -resume -- '[ {#} != "$BLOCK" ] || { touch ../blocked; exec sleep 600; }; sed -i s/^/x/ {}'`
+	const line = `agent run '*.txt' -j 1 -resume -- ` +
+		`'[ {#} != "$(printenv _BLOCK)" ] || { touch ../blocked; exec sleep 600; }; sed -i s/^/x/ {}'`
 	p := newProject(t, map[string]string{"a.txt": "a", "b.txt": "b", "c.txt": "c", "d.txt": "d", "e.txt": "e"})
-	cmd := p.command(line, "BLOCK=4")
+	cmd := p.command(line, "_BLOCK=4")
 	process, err := harness.StartProcess(cmd, filepath.Join(p.root, "log"))
 	p.check(err)
 	defer process.Kill()

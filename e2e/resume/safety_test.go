@@ -84,8 +84,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 		},
 		"an edit is not applied twice": {
 			{line: `echo s/^/X/ >edit.sed; ` + editing},
-			{line: `echo s/^/Y/ >edit.sed; ` + editing, stderr: "not repeating 3 items"},
-			{line: `touch a.txt; ` + editing, stderr: "not repeating 2 items"},
+			{line: `echo s/^/Y/ >edit.sed; exits 3 ` + editing, stderr: "the results of 3 items are missing or out of date"},
+			{line: `touch a.txt; exits 3 ` + editing, stderr: "the results of 2 items are missing or out of date"},
 			{line: `cat *.txt`, stdout: "YXaXbXc"},
 		},
 		"a task appends again": {
@@ -97,7 +97,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 			{line: importing},
 			{line: `printf X >>db; ` + importing + ` 2>&1`, stdout: "3 of 3 items done, 0 to run\n"},
 			{line: `touch a.txt; ` + importing + `; cat db`, stdout: "abcXa"},
-			{line: `rm db; ` + importing, stderr: `cannot find 1 file that finished tasks have added to: "db"`},
+			{line: `rm db; exits 2 ` + importing, stderr: `"db" is gone, and finished tasks have added to it`},
+			{line: strings.Replace(importing, " -- ", " -rerun -- ", 1) + `; cat db`, stdout: "abc"},
 		},
 		"a value changes back": {
 			{line: `for v in 2 7 2 2; do agent run -sweep n=b -sweep v=$v -resume -- 'echo {v} >{n}.v'; cat b.v; done`,
@@ -123,7 +124,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 			{line: `mkdir x y; agent run '*/' -resume -- 'echo >{}/res'` + silent, stdout: "0\n"},
 		},
 		"a table without a header": {
-			{line: `printf 'Smith,J\nDoe,K\n' >n.csv; agent run -rows n.csv -- echo {}`, stderr: "add -no-header"},
+			{line: `printf 'Smith,J\nDoe,K\n' >n.csv; exits 2 agent run -rows n.csv -- echo {}`, stderr: "add -no-header"},
 			{line: `agent run -rows n.csv -- echo {Smith}` + countWarnings, stdout: "0\n"},
 			{line: `printf 'name,age\nDoe,1\n' >n.csv; agent run -rows n.csv -- echo {}` + countWarnings, stdout: "0\n"},
 		},
