@@ -24,6 +24,8 @@ type Fallback struct {
 
 	// Accept has changed files count as they are now. Only missing outputs are then a reason.
 	Accept bool
+	// BelongsToItems reports whether a file is compared with some item, or lists the items.
+	BelongsToItems func(path string) bool
 
 	history *journal.History
 	writers *deps.Writers
@@ -37,6 +39,7 @@ func New(h *journal.History, writers *deps.Writers, p *runpath.Paths, args, modu
 	products := loadProducts(h)
 	c := &Fallback{history: h, writers: writers, paths: p, modules: modules, Products: products, Named: NewNamedFinder(p),
 		Origins: &origins{history: h, products: products, command: strings.Join(args, " ")}}
+	c.BelongsToItems = func(string) bool { return false }
 	c.changes = sync.OnceValue(c.findChanges)
 	return c
 }

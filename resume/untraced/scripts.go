@@ -48,7 +48,7 @@ func (c *Fallback) findChanges() changes {
 		case !isScript && !mayBeOther, isScript && changed <= last.script.time:
 		case c.writers.Has(c.paths.Resolve(path)):
 		case !isScript:
-			if c.history.Parts[path] == nil && runpath.IsInput(path) && !c.Origins.Has(path) {
+			if c.history.Parts[path] == nil && runpath.IsInput(path) && !c.Origins.Has(path) && !c.BelongsToItems(path) {
 				last.other = Change{path, changed}
 			}
 		case c.Origins.IsUntracedOutput(c.paths.Resolve(path)):

@@ -32,6 +32,7 @@ type comparer struct {
 }
 
 func newComparer(r *run, e *Earlier, list *itemList, command *commandState) *comparer {
+	e.fallback.BelongsToItems = newItemFiles(r, e.fallback.Products)
 	return &comparer{run: r, earlier: e, list: list, change: command.change, former: newFormerParts(command), fallback: e.fallback,
 		originals: newOriginals(r), variables: newVariables(r, &e.history)}
 }

@@ -1,9 +1,14 @@
 package uptodate
 
 import (
+	"os"
+	"path/filepath"
+	"sync"
+
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
+	"github.com/sheaf-run/agent/resume/untraced"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
@@ -50,4 +55,36 @@ func (c *comparer) findUncompared() (path string) {
 		}
 	})
 	return path
+}
+
+// newItemFiles returns a function that reports whether a file lists the items, or is compared with one of them. Its change repeats just
+// those items, as that of an item does, and raises no doubt about the others.
+func newItemFiles(r *run, products map[string][]untraced.Product) func(path string) bool {
+	files := sync.OnceValue(func() map[string]bool {
+		set, finder := map[string]bool{r.paths.Clean(r.plan.Table): true}, untraced.NewNamedFinder(r.paths)
+		for item := range r.plan.Items {
+			for _, path := range r.plan.Paths(item) {
+				set[r.paths.Clean(path)] = true
+			}
+			for _, glob := range r.plan.namedGlobs(item) {
+				for _, f := range finder.Find(glob).All {
+					set[r.paths.Clean(f.Path)] = true
+				}
+			}
+			for _, p := range products[r.plan.Name(item)] {
+				set[r.paths.Clean(p.Path)] = true
+			}
+		}
+		return set
+	})
+	stdin, _ := os.Stdin.Stat() // SameFile accepts nil
+	return func(path string) bool {
+		for p := path; p != filepath.Dir(p); p = filepath.Dir(p) {
+			if files()[p] {
+				return true
+			}
+		}
+		info, _ := os.Stat(path) // likewise
+		return os.SameFile(info, stdin)
+	}
 }

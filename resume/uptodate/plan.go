@@ -60,6 +60,8 @@ type Plan struct {
 	Mentions func(item int) bool
 	// KeepOutput is called with the name of each output of a finished item. It may be nil if tasks have no {out}.
 	KeepOutput func(name string)
+	// Table is the file with the rows, or "".
+	Table string
 	// TempDir, unless it is "", has the pieces.
 	TempDir string
 
