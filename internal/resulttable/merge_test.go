@@ -25,7 +25,7 @@ func TestMergeAndCovers(t *testing.T) {
 		"q,status,exit_code,last_line 2,ok,":  {current, 0, false},
 		`"no table`:                           {current, 0, false},
 	} {
-		got, others := Merge(csvOf(earlier), csvOf(current), 2, 1)
+		got, others := Merge(csvOf(earlier), csvOf(current), 2, 1, false)
 		covers := Covers(csvOf(current), csvOf(earlier), 2)
 		if string(got) != string(csvOf(want.table)) || others != want.others || covers != want.covers {
 			t.Errorf("%q: got %q, %d, %t, want %+v", earlier, got, others, covers, want)
