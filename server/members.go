@@ -127,11 +127,14 @@ func (s *Server) RemoveMember(ctx context.Context, name string, force bool) (she
 		return "", err
 	}
 	m := s.store.Snapshot().Member(sheaf.MemberClient, name)
-	if err := checkEmpty(s.store.Snapshot(), name); err != nil && m != nil && !force {
-		return "", err
+	remove := func(role sheaf.MemberRole) error {
+		if err := checkEmpty(s.store.Snapshot(), name); err != nil && m != nil && !force {
+			return err
+		}
+		return s.deleteMember(ctx, role, name)
 	}
 	if m == nil || m.Role != sheaf.MemberServer {
-		return sheaf.MemberClient, s.deleteMember(ctx, sheaf.MemberClient, name)
+		return sheaf.MemberClient, remove(sheaf.MemberClient)
 	}
 	peers := s.node.Peers()
 	i := slices.IndexFunc(peers, func(p consensus.Peer) bool { return p.Address == m.Endpoints.RPC })
@@ -145,7 +148,7 @@ func (s *Server) RemoveMember(ctx context.Context, name string, force bool) (she
 			return "", err
 		}
 	}
-	if err := s.deleteMember(ctx, m.Role, name); err != nil || i < 0 { // first, or the leader would add it again
+	if err := remove(m.Role); err != nil || i < 0 { // first, or the leader would add it again
 		return m.Role, err
 	}
 	if err := s.node.Remove(ctx, peers[i].ID); err != nil {
