@@ -17,9 +17,9 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/mount"
+	"github.com/sheaf-run/agent/drivers/proctree"
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf/workdir"
-	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
 // readLen bounds one read of a program's output: a whole pipe.
