@@ -177,6 +177,15 @@ func checkRemovedClient(s *site) {
 	s.wantFailure("server-1", "agent node purge next", "results only on node next: kept\n")
 	s.want("server-1", "agent node purge -force next", "lost results with node next: kept\n")
 }
+
+// checkRepeatedInit: it printed tokens that were no longer valid, and kept the user of a server that now runs tasks.
+func checkRepeatedInit(s *site) {
+	got := s.want("server-1", `agent cluster revoke CLIENT-TOKEN; sed -i '/role/a client = true' /etc/sheaf.d/cluster.hcl
+		agent cluster init; stat -c owner=%U /var/lib/sheaf/keys`,
+		s.tokens["SERVER-TOKEN"], "agent cluster token client", "usable drivers: ", "owner=root")
+	if strings.Contains(got, "sheaf-client-") {
+		s.t.Errorf("got\n%s\nwant no token for clients", got)
+	}
 }
 
 // TestJoinShowsItsWaits: join was silent while the server, or its own agent, did not respond.

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"maps"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
@@ -70,7 +71,15 @@ var bucketScenarios = map[string]func(*bucketTest){
 		b.checkSteps(command, step{line: "run", calls: "b"})
 		b.service.Delete(b.t, "lake/out/a")
 		b.checkSteps(command, step{line: "run", calls: "a"})
-		b.checkObjects("lake/out/", map[string]string{"a": "a1\n", "b": "b1\n"})
+		want := map[string]string{"a": "a1\n", "b": "b1\n"}
+		for name := range b.service.Objects(b.t, "lake/out/") {
+			if strings.HasPrefix(name, ".sheaf-replaced-") {
+				want[name] = "b9\n"
+			}
+		}
+		if b.checkObjects("lake/out/", want); len(want) != 3 {
+			b.t.Errorf("got %q, want one copy of the changed output", want)
+		}
 	},
 	"pipeline": func(b *bucketTest) {
 		const command = "agent run copy.hcl -o s3://lake/out"

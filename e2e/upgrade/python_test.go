@@ -89,7 +89,8 @@ var pythonScenarios = []struct {
 		p.upgrade()
 		p.shell("sed -i s/v1/v2/ map.py")
 		if p.editsItems {
-			p.checkMap("v1", "a b c", "") // no file is edited twice
+			p.shell("exits 1 " + p.line + " 2> $CONTROL/err; grep -q 'out of date' $CONTROL/err")
+			p.checkEditedOnce([]string{"a", "b", "c"})
 		} else {
 			p.checkMap("v2", "a b c", "a b c")
 		}

@@ -6,6 +6,7 @@ package journal
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -43,8 +44,10 @@ const (
 	kindBatches = 11 // unfinishedBatches
 	kindSet     = 13 // a storedSet. The kinds in between are those of 0.3.0, and are skipped
 
-	kindVariables = 14
+	kindVariables = 12 // one of those, so that 0.9.0 skips it. variablesTag tells them apart
 )
+
+const variablesTag = "inherited variables\x00"
 
 var (
 	errCorrupt = errors.New("its content is invalid")
@@ -177,6 +180,11 @@ func (*obsolete) fields(*codec) {}
 func (b *UnfinishedBatches) fields(c *codec) { list(c, (*[]int64)(b), c.int) }
 
 func (v *Variables) fields(c *codec) {
+	if c.decoding {
+		c.buf = c.buf[len(variablesTag):]
+	} else {
+		c.buf = append(c.buf, variablesTag...)
+	}
 	c.hash(&v.ID)
 	c.string(&v.Snapshot)
 }
@@ -371,7 +379,9 @@ func decodeEntry(body []byte) Entry {
 	case kindSet:
 		e = new(StoredSet)
 	case kindVariables:
-		e = new(Variables)
+		if e = new(obsolete); bytes.HasPrefix(body[1:], []byte(variablesTag)) {
+			e = new(Variables)
+		}
 	default:
 		if body[0] == 0 || body[0] > kindSet {
 			return nil

@@ -122,7 +122,8 @@ func (r *revision) revise(s *journal.TaskRecord, difference deps.Difference) {
 	}
 	if repeats {
 		s.Due = !r.hold(c)
-		s.Redone = !slices.Contains(c.items, -1)
+		isInbox := s.HasOnlyCopies() && s.AnyMember(func(m *journal.Member) bool { return runpath.IsDir(m.Name) }) // new files have arrived
+		s.Redone = !slices.Contains(c.items, -1) && !isInbox
 		r.next.void(s)
 		return
 	}
