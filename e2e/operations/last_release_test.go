@@ -25,10 +25,16 @@ type breakingChange struct {
 	step        string // a phrase of the upgrade step, in the section "Unreleased" of the changelog
 }
 
+const editedItemStep = "An outdated item that its task has edited gives exit code 3"
+
 // breakingChanges lists every example of the last release that may fail. It must fail, and work with its replacement.
 var breakingChanges = []breakingChange{
 	{page: "upgrading.md", text: "max_level = 18", replacement: "max_level = 21", step: "Remove a `max_level` below 21, or set it to 21"},
 	{page: "splitting.md", text: "    join {", replacement: "    group_rest = \"drop\"\n    join {", step: "set `group_rest = \"drop\"`"},
+	{page: "run.md", text: "pipefail -c 'sort", replacement: "pipefail -ec 'sort", step: "A quoted command stops at its first failed step"},
+	{page: "resume-reference.md", text: ">> halve.sh\nagent run", replacement: ">> halve.sh\nagent run -accept", step: editedItemStep},
+	{page: "resume-reference.md", text: `warning: not repeating 1 item already changed by a task: "albums/rome/1.jpg"` + "\n",
+		step: editedItemStep},
 }
 
 // TestManualOfLastRelease: the examples of the last release's manual work with this binary, unless the changelog has an upgrade step.

@@ -44,8 +44,8 @@ var slurmScenarios = []struct {
 		umask 027; export SECRET=s3cret HTTPS_PROXY=http://127.0.0.1:1 SBATCH_EXPORT=NONE; f() { echo function; }; export -f f
 		printf '#!/bin/bash\necho $1 $SECRET $(printenv a.b) $(f) > $2\n' > task; chmod +x task
 		seq 2 | env a.b=x agent run -on slurm -q -nodes 2 -env SECRET -o out -- ./task {} {out}; stat -c %a out/1; cat out/*
-		echo in | fails '' slurm -- 'cat; grep -rls "$SECRET" .sheaf* $HOME $TMPDIR
-			scontrol write batch_script $SLURM_JOB_ID - | grep $SECRET; exit 7'; clean`},
+		echo in | fails '' slurm -- 'cat; grep -rls "$SECRET" .sheaf* $HOME $TMPDIR || true
+			scontrol write batch_script $SLURM_JOB_ID - | grep $SECRET || true; exit 7'; clean`},
 	{name: "buckets", want: s3test.ScenarioOutput + "clean\n",
 		script: "S3_ADDRESS=127.0.0.1:9000 on='-on slurm'; configure() { :; }\n" + s3test.Scenario + "clean"},
 	{name: "done", want: harness.DoneScenarioOutput + "clean\n", script: "S=$HOME on='-on slurm'; " + harness.DoneScenario + "clean"},

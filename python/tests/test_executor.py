@@ -150,7 +150,7 @@ def test_directories_of_the_interpreter_do_not_travel(monkeypatch, work):
     monkeypatch.setattr(sys, "base_prefix", str(work / "python"))
     monkeypatch.setattr(sys, "path", [str(work / name) for name in ("own", "python", "python/DLLs")])
     scratch = Scratch(local=False, shared=False)
-    scratch.write_task(resume=False)
+    scratch.write_task([], resume=False)
     task = json.loads(pathlib.Path(scratch.path("lib/task.json")).read_text())
     scratch.remove()
     assert task["path"] == ["own"]

@@ -119,6 +119,7 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	}
 	switch name := w.tree.Local(p); {
 	case info.IsDir() && (ignore.IsToolDir(name) || ignore.IsSecret(name, info)):
+	case info.IsDir() && strings.HasPrefix(info.Name(), workdir.ReservedPrefix): // Python deletes its results there at any time
 	case info.IsDir() && hiddenName.MatchString(strings.TrimPrefix(p, w.root+"/")):
 		w.hiddenDirs = append(w.hiddenDirs, p)
 	case info.IsDir():
