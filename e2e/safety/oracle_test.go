@@ -180,10 +180,10 @@ func (h *history) checkProgress(r *run) {
 
 // wantedCodes: a run without a failed task fails if pins have left it with other results than those of a shell loop.
 func (h *history) wantedCodes(r *run) []int {
-	if !h.task.pinsOutputs() || !r.has("-resume") || r.has("-accept") {
+	if h.task.effect != edits || !r.has("-resume") || r.has("-accept") {
 		return []int{0}
 	}
-	if h.accepted[r.label] {
+	if h.accepted[r.label] || !h.task.pinsOutputs() { // without outputs, no file shows that a result is out of date
 		return []int{0, exitTasksFailed}
 	}
 	for path, content := range h.loopResults(r.label) {
