@@ -52,7 +52,8 @@ func nodeDrain(e *env) *cobra.Command {
 			}
 			return e.ui.Resultf(p, string(p.Node.ID), "%s %s: %s", p.Node.ID, p.Node.Name, describeDrain(p))
 		})
-	c.Flags().DurationVar(&deadline, "deadline", defaultDrainDeadline, "stop partitions that still run after this time; 0 waits without a limit")
+	c.Flags().DurationVar(&deadline, "deadline", defaultDrainDeadline,
+		"stop partitions that still run after this time; 0 waits without a limit")
 	c.Flags().BoolVar(&req.Force, "force", false, "stop running partitions immediately")
 	c.Flags().BoolVar(&noWait, "no-wait", false, "exit without waiting until the node is empty")
 	c.Flags().BoolVar(&req.Cancel, "cancel", false, "cancel the drain and use the node again")

@@ -169,8 +169,8 @@ func checkEmpty(snap *state.Snapshot, name string) error {
 			return sheaf.Conflict.Errorf("%s has work or the only copies of outputs", name).WithField("force").
 				WithHint("drain it first; to remove it at once, and lose them, add -force")
 		case outputs > 0:
-			return sheaf.Conflict.Errorf("%s is down, and has the only copies of %s", name, phrase.Count(outputs, "output")).WithField("force").
-				WithHint("start its agent, so that they can move; to remove it at once, and lose them, add -force")
+			return sheaf.Conflict.Errorf("%s is down, and has the only copies of %s", name, phrase.Count(outputs, "output")).
+				WithField("force").WithHint("start its agent, so that they can move; to remove it at once, and lose them, add -force")
 		}
 	}
 	return nil

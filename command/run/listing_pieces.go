@@ -47,7 +47,8 @@ func (s *itemSource) cut(ctx context.Context, list *items.List, earlierBytes int
 	s.ui.Warn(set.Warnings...)
 	if name, line, number := set.DoubtfulHeader(); name != "" {
 		return nil, errors.Join(exit.Usagef("cannot tell whether line %d of %q is a header: %q\n"+
-			"if it is, add -header %[1]d to repeat it in each piece; if not, add -header %[4]d", number, name, workload.Shorten(line), number-1),
+			"if it is, add -header %[1]d to repeat it in each piece; if not, add -header %[4]d",
+			number, name, workload.Shorten(line), number-1),
 			set.Close())
 	}
 	const remedy = "add -records csv to repeat its first line in each piece, or else -records lines"

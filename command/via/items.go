@@ -36,8 +36,8 @@ func (p *preparation) checkItems(state comparison) error {
 		return exit.Usagef("%s lacks the items %s, because links travel without their targets: %s\n"+
 			"put the files below this directory, or name them by their absolute paths on the host", p.hostName(), missing, links)
 	case len(absent) > 0:
-		return exit.Errorf(exit.Failure, "%s lacks the items %s, which cannot be sent now\nrepeat the command when no other is running there",
-			p.hostName(), missing)
+		return exit.Errorf(exit.Failure, "%s lacks the items %s, which cannot be sent now\n"+
+			"repeat the command when no other is running there", p.hostName(), missing)
 	}
 	return nil
 }

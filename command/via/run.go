@@ -111,7 +111,8 @@ func (c *command) attach() error {
 		return sheaf.NotFound.Errorf("this directory has no run %q on %s", name, c.hostName()).
 			WithHint("use the directory and the value of -via with which you have started it")
 	}
-	return newFollower(c, newSyncer(c, mirror.Selection{With: runs[i].With, Out: strings.TrimSuffix(runs[i].Out, "/")}), runs[i], false).finish()
+	named := mirror.Selection{With: runs[i].With, Out: strings.TrimSuffix(runs[i].Out, "/")}
+	return newFollower(c, newSyncer(c, named), runs[i], false).finish()
 }
 
 // findRun returns the index of the command with a run, or -1. A command that has ended without one, as after -dry-run, is found only if

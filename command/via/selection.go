@@ -90,7 +90,8 @@ func (r *request) selection(ctx context.Context, l line) mirror.Selection {
 
 // readTable returns the items as rows. The host reports what cannot be read.
 func (r *request) readTable(ctx context.Context, l line, files, templates []string) *sheaf.Rows {
-	name, in := l.last("rows"), io.Reader(r.stdin)
+	var in io.Reader
+	name := l.last("rows")
 	if f, err := os.Open(name); err == nil {
 		defer f.Close()
 		in = f

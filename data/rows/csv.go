@@ -265,7 +265,8 @@ func (t *csvReader) hasRowNames(row [][]byte) bool {
 func (t *csvReader) raggedHint(values int) string {
 	switch first := t.out.Count+t.blank == 0 && !t.noHeader; {
 	case first && len(t.out.Columns) == 1:
-		return fmt.Sprintf("the first line must name the columns, and it is %.60q: delete any title above them; or set separator (-separator)",
+		return fmt.Sprintf("the first line must name the columns, and it is %.60q: "+
+			"delete any title above them; or set separator (-separator)",
 			t.out.Columns[0])
 	case first && values == len(t.out.Columns)+1:
 		return "name every column in the first line, also that of row names; or quote values with separators; or set separator (-separator)"

@@ -176,7 +176,8 @@ func (t *slot) killLeftovers(e *execution, c *child) bool {
 // hasLeftover reports whether a process of the execution still runs, and matches.
 func (t *slot) hasLeftover(e *execution, c *child, matches func(pid int) bool) bool {
 	if t.group != nil {
-		return !t.group.Alone() && slices.ContainsFunc(t.group.Processes(), func(pid int) bool { return pid != os.Getpid() && matches(pid) })
+		return !t.group.Alone() &&
+			slices.ContainsFunc(t.group.Processes(), func(pid int) bool { return pid != os.Getpid() && matches(pid) })
 	}
 	found := t.orphans.find(c.session, func(orphan int) []int {
 		if t.matcher(e, c).owns(orphan) && slices.ContainsFunc(proctree.List(orphan), matches) {
@@ -187,7 +188,8 @@ func (t *slot) hasLeftover(e *execution, c *child, matches func(pid int) bool) b
 	return len(found) > 0
 }
 
-const killedWriter = "error: the command has exited, and a process that it left was killed while it wrote to {out}; wait for it in the command\n"
+const killedWriter = "error: the command has exited, and a process that it left was killed while it wrote to {out}; " +
+	"wait for it in the command\n"
 
 // writesOut reports whether a process has a file of {out} open for writing.
 func writesOut(pid int) bool {

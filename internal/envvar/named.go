@@ -27,7 +27,8 @@ func IsExempt(name string) bool {
 // Named returns the first of some names that is a word of a text, or "".
 func Named(text string, names []string) string {
 	isWordByte := func(i int) bool {
-		return i >= 0 && i < len(text) && (text[i] == '_' || text[i] < utf8.RuneSelf && unicode.In(rune(text[i]), unicode.Letter, unicode.Digit))
+		return i >= 0 && i < len(text) &&
+			(text[i] == '_' || text[i] < utf8.RuneSelf && unicode.In(rune(text[i]), unicode.Letter, unicode.Digit))
 	}
 	for _, name := range names {
 		for start := 0; name != ""; start++ {

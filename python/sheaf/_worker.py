@@ -377,7 +377,7 @@ class Worker:
             function = self.load_with(state, lambda: pickle.load(file))
         found = find_generators(function) if self.generators and has_generators else []
         function = function() if makes_callables(function) else function
-        if found:
+        if self.generators:
             self.generators.add(found)
         return function
 

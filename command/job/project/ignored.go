@@ -74,8 +74,8 @@ func (w *walker) hasExcludedAncestor(p string) bool {
 	return false
 }
 
-// searchIgnored adds the ignored directories without their content, breadth first, and finds the results in them. Hidden ones come last, and
-// are not added: a program would take an empty one for its settings.
+// searchIgnored adds the ignored directories without their content, breadth first, and finds the results in them. Hidden ones come last,
+// and are not added: a program would take an empty one for its settings.
 func (w *walker) searchIgnored() {
 	budget := maxIgnoredEntries
 	for i := 0; i < maxIgnoredDirs && len(w.ignoredDirs)+len(w.hiddenDirs) > 0; i++ { // noteIgnored extends the lists

@@ -81,7 +81,8 @@ func TestIgnoresWhatGitIgnores(t *testing.T) {
 		create(t, files)
 		tree := newTree(t)
 		must(t, NewBuilder(tree).AddProject(".", true))
-		want := strings.FieldsFunc(git("ls-files", "-z", "--others", "--exclude-standard", "--exclude=.*"), func(r rune) bool { return r == 0 })
+		want := strings.FieldsFunc(git("ls-files", "-z", "--others", "--exclude-standard", "--exclude=.*"),
+			func(r rune) bool { return r == 0 })
 		if got := names(tree, Private); !slices.Equal(got, want) {
 			t.Fatalf("%q: got %q, want %q", files, got, want)
 		}

@@ -55,7 +55,8 @@ func (c *Command) findEmptyCell(words []word, at position) (cell emptyCell, foun
 			}
 			before, after := c.expand(w[:i], at), c.expand(w[i+1:], at)
 			isFirst := before == "" || strings.HasSuffix(before, "=")
-			if strings.HasSuffix(before, "/") && after == "" || (isFirst || strings.HasSuffix(before, "/")) && strings.HasPrefix(after, "/") {
+			followsSlash := strings.HasSuffix(before, "/")
+			if followsSlash && after == "" || (isFirst || followsSlash) && strings.HasPrefix(after, "/") {
 				return emptyCell{item: at.item, placeholder: p.text, path: w.String()}, true
 			}
 		}

@@ -35,7 +35,8 @@ func (s *Scan) findPrivate(named Selection) error {
 		if kind == Ignored || err != nil {
 			continue
 		}
-		if s.private[parent(p)] || path.Base(p) != ignore.OwnFile && path.Base(p) != workdir.StateDir && rules.IsPrivate(name, kind == Dir) {
+		isSheafs := path.Base(p) == ignore.OwnFile || path.Base(p) == workdir.StateDir
+		if s.private[parent(p)] || !isSheafs && rules.IsPrivate(name, kind == Dir) {
 			s.private[p] = true
 		}
 		if kind == Dir && !s.private[p] {

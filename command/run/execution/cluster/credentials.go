@@ -39,7 +39,8 @@ func (c *credentials) protect(ctx context.Context, client *api.Client, req *requ
 		}
 		if c.secrets[name] == "" {
 			secret := "env-" + strings.ToLower(rand.Text())
-			if _, err := client.PutSecret(ctx, job.Namespace, secret, api.SecretPut{Value: []byte(value), Jobs: []string{job.Name}}); err != nil {
+			put := api.SecretPut{Value: []byte(value), Jobs: []string{job.Name}}
+			if _, err := client.PutSecret(ctx, job.Namespace, secret, put); err != nil {
 				return exit.Errorf(exit.Code(err), "cannot send $%s as a secret: %v\n"+
 					"to store its value with the job instead, where others may read it, write -env %[1]s=\"$%[1]s\"", name, err)
 			}

@@ -111,7 +111,8 @@ func (s selector) addMembers(ctx context.Context) (selected selection, err error
 			}
 			selected.ownPaths = append(selected.ownPaths, paths)
 		}
-		selected.tasks = append(selected.tasks, returned.Task{Partition: partition, Author: project.NewAuthor(w.Command.Identity(), values)})
+		selected.tasks = append(selected.tasks,
+			returned.Task{Partition: partition, Author: project.NewAuthor(w.Command.Identity(), values)})
 		if ctx.Err() != nil {
 			return selected, ctx.Err()
 		}
