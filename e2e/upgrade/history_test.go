@@ -140,7 +140,7 @@ var histories = []history{
 		command: resumeCommand + `'in/*' -- 'words=$(sh task {/} $(cat {})) && echo $words >{}'`,
 		before:  []step{firstRun},
 		resume:  step{line: "run; cat in/*", stdout: "a1 b1"},
-		changes: []step{{line: "echo 2 >suffix; echo x >in/b; run; cat in/*", calls: "b", stdout: "a1 x2"}},
+		changes: []step{{line: "echo 2 >suffix; echo x >in/b; exits 3 run; cat in/*", calls: "b", stdout: "a1 x2"}},
 	},
 	{
 		name: "moved from a directory", command: moveFromDirectory,
