@@ -3,10 +3,10 @@ package deps
 import "testing"
 
 func TestReadUse(t *testing.T) {
-	scope := &Scope{Dir: "/work", Home: "/home/a"}
+	scope := &Scope{Dir: "/data", Home: "/home/a"}
 	for name, want := range map[string]Use{
 		"/home/a/.cache/hub/model":                     InEnvironment | Optional,
-		"/work/.cache/table":                           InEnvironment | Optional,
+		"/data/.cache/table":                           InEnvironment | Optional,
 		"/usr/lib/python3/dist-packages/yaml/load.py":  InEnvironment,
 		"/usr/lib/python3/dist-packages/yaml/_yaml.so": InEnvironment,
 		"/etc/ImageMagick-6/policy.xml":                InEnvironment,
