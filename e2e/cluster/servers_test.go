@@ -123,7 +123,7 @@ func noQuorum(c *cluster, t *testing.T) {
 	c.checkAcknowledged(map[string]bool{known: true})
 	for _, p := range l.check() {
 		if p.Failures != 0 {
-			t.Errorf("partition %d: got %+v, want no failures", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures; the run's first: %s", p.Index, p, firstFailure(c, l.run))
 		}
 	}
 	c.waitAccepted("after-the-loss", c.Servers...)
@@ -301,7 +301,7 @@ func leaderFrozen(c *cluster, t *testing.T) {
 	c.checkAcknowledged(acked)
 	for _, p := range l.check() {
 		if p.Failures != 0 {
-			t.Errorf("partition %d: got %+v, want no failures", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures; the run's first: %s", p.Index, p, firstFailure(c, l.run))
 		}
 	}
 	if started, _ := countEvents(l.events()); started != len(l.nonces) {
