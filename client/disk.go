@@ -17,6 +17,7 @@ import (
 func (c *Client) newDiskGC(p *components) *diskgc.Collector {
 	return &diskgc.Collector{
 		Limits:   c.cfg.DiskLimits,
+		Shortage: p.shortages,
 		Interval: c.cfg.GCInterval,
 		Logger:   c.cfg.Logger,
 		Measure:  func() (diskgc.Usage, error) { return diskgc.Measure(c.dir) },
@@ -55,6 +56,29 @@ func (c *Client) shrink(ctx context.Context, p *components, bytes int64) (int64,
 func (c *Client) freeSpace() (int64, error) {
 	usage, err := diskgc.Measure(cmp.Or(c.cfg.CacheDir, c.dir))
 	return c.cfg.DiskLimits.Available(usage), err
+}
+
+// roomForCopies implements [holder.Room]. What can be fetched again makes way for copies.
+func (c *Client) roomForCopies(p *components, isRepair bool) (bytes int64, refusal string) {
+	if c.disk.IsTemporary() {
+		return 0, "has no data directory"
+	}
+	usage, err := diskgc.Measure(c.dir)
+	if err != nil {
+		return 0, "cannot measure its disk"
+	}
+	limits := c.cfg.DiskLimits
+	if isRepair {
+		limits = limits.ForRepair()
+	}
+	if c.cfg.CacheDir == "" {
+		cached := min(p.cache.Stats().Bytes, usage.Bytes)
+		usage.Bytes, usage.FreeBytes = usage.Bytes-cached, usage.FreeBytes+cached
+	}
+	if !limits.HasInodes(usage) {
+		return 0, ""
+	}
+	return limits.Available(usage), ""
 }
 
 // runSizes measures all runs of the store.

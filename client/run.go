@@ -37,6 +37,7 @@ type components struct {
 	store        *store.Store
 	cache        *cache.Cache
 	space        *diskgc.Space
+	shortages    chan int64
 	environments *setup.Store
 	devices      *devices.Reader
 	peers        *peers
@@ -66,7 +67,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, st.Close()) }()
-	parts := &components{store: st, peers: newPeers(c.cfg)}
+	parts := &components{store: st, peers: newPeers(c.cfg), shortages: make(chan int64, 1)}
 	defer parts.peers.close()
 	if err := c.assemble(ctx, parts); err != nil {
 		return err
@@ -182,6 +183,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		PrefetchBytes: c.cfg.CacheBytes / 4,
 		Peer:          p.peers.node,
 		PeerAt:        p.peers.atAddress,
+		Room:          func(isRepair bool) (int64, string) { return c.roomForCopies(p, isRepair) },
 		BeforeAttempt: shell.BeforeAttempt,
 		StartInterval: shell.StartInterval,
 		OnLateOutput:  shell.OnLateOutput,
@@ -216,6 +218,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		Destinations:        c.publishConfig(throttle),
 		ReportMissing:       p.executor.Auditor.ReportMissing,
 		ReportMissingResult: p.executor.Auditor.ReportMissingResult,
+		FindMissing:         p.executor.Auditor.FindMissing,
 	}
 	return nil
 }

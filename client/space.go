@@ -10,8 +10,9 @@ import (
 // newSpace returns what keeps space on the data directory's disk for work.
 func (c *Client) newSpace(p *components) *diskgc.Space {
 	return &diskgc.Space{
-		Measure: func() (diskgc.Usage, error) { return c.measureBudget(p) },
-		Reclaim: func(bytes int64) int64 { return c.reclaim(p, bytes, c.cfg.CacheDir == "") },
+		OnShortage: p.reportShortage,
+		Measure:    func() (diskgc.Usage, error) { return c.measureBudget(p) },
+		Reclaim:    func(bytes int64) int64 { return c.reclaim(p, bytes, c.cfg.CacheDir == "") },
 		Reclaimable: func(enough int64) (bytes int64) {
 			if c.cfg.CacheDir == "" {
 				bytes = p.cache.Stats().Bytes
@@ -63,4 +64,12 @@ func (c *Client) watchSpace(ctx context.Context, p *components) {
 		p.handler.setDisk(sheaf.Size(disk))
 		p.session.Renew()
 	})
+}
+
+// reportShortage has the disk checked soon, because work needs some bytes.
+func (p *components) reportShortage(bytes int64) {
+	select {
+	case p.shortages <- bytes:
+	default:
+	}
 }

@@ -10,7 +10,9 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/network/membership"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -50,7 +52,8 @@ func clusterToken(e *env) *cobra.Command {
 
 func clusterStatus(e *env) *cobra.Command {
 	return apiCommand(e, "status", "List the members, and the tokens that admit them",
-		"Lists the members with the expiry of their certificates, and the tokens without their secrets.",
+		"Lists the members with the expiry of their certificates, and the tokens without their secrets. Also says which results have only "+
+			"one copy, and why.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			cluster, _, err := client.Membership(ctx, api.Read{})
 			if err != nil {
@@ -68,8 +71,14 @@ func clusterStatus(e *env) *cobra.Command {
 			if ok, err := e.ui.Encode(cluster, names...); ok {
 				return err
 			}
-			if err := e.ui.Table(table); err != nil || len(cluster.Tokens) == 0 {
+			if err := e.ui.Table(table); err != nil {
 				return err
+			}
+			if report, err := client.Copies(ctx); err == nil && report.IsActive { // the members are worth showing without it
+				printCopies(e.ui, report)
+			}
+			if len(cluster.Tokens) == 0 {
+				return nil
 			}
 			table = [][]string{{"TOKEN", "ROLE", "USED", "EXPIRES"}}
 			for _, t := range cluster.Tokens {
@@ -82,6 +91,21 @@ func clusterStatus(e *env) *cobra.Command {
 			e.ui.Println()
 			return e.ui.Table(table)
 		})
+}
+
+func printCopies(ui *output.UI, r sheaf.CopyReport) {
+	if len(r.Reasons) == 0 {
+		ui.Printf("\ncopies: 2 of every result and upload\n")
+		return
+	}
+	ui.Printf("\n%s and %s have only one copy", phrase.Count(r.Runs, "run"), phrase.Count(r.Uploads, "upload"))
+	if r.RepairRate > 0 {
+		ui.Printf("; copying at %s/s", sheaf.Size(r.RepairRate).Rounded())
+	}
+	ui.Println()
+	for _, reason := range r.Reasons {
+		ui.Println("copies: " + output.SingleCopies(reason))
+	}
 }
 
 func clusterRevoke(e *env) *cobra.Command {

@@ -53,6 +53,7 @@ func (s intRange) String() string { return humanize.Comma(s.min) + " to " + huma
 var intRanges = map[string]intRange{
 	"count":                        {1, sheaf.MaxPartitions},
 	"priority":                     {1, 100},
+	"copies":                       {1, 2},
 	"keep":                         {1, 1000},
 	"split.batch_size":             {1, sheaf.MaxPartitions},
 	"split.partitions":             {1, sheaf.MaxPartitions},

@@ -71,6 +71,7 @@ func (b *block) job(j *sheaf.Job) {
 	b.stringListArg("compat", &j.Compat)
 	b.stringListArg("after", &j.After)
 	b.intArg("keep", &j.Keep)
+	b.intArg("copies", &j.Copies)
 	b.boolArg("on_request", &j.OnRequest)
 	b.eachBlock("input", "inputs", 1, func(in *block) {
 		j.Inputs = append(j.Inputs, in.input())
@@ -163,6 +164,9 @@ func (c *checker) job(j *sheaf.Job) {
 	if j.Keep != 0 {
 		c.intValue("keep", "keep", j.Keep)
 	}
+	if j.Copies != 0 {
+		c.intValue("copies", "copies", j.Copies)
+	}
 	c.notify(j.Notify)
 	c.inputs(j)
 	c.inputRegions(j)
@@ -242,6 +246,7 @@ func (w *writer) job(j *sheaf.Job) {
 	w.stringListArg("compat", j.Compat)
 	w.stringListArg("after", j.After)
 	w.intArg("keep", j.Keep, 0)
+	w.intArg("copies", j.Copies, 0)
 	w.boolArg("on_request", j.OnRequest, false)
 	w.parameters(j.Parameters)
 	for _, in := range j.Inputs {

@@ -166,10 +166,10 @@ func checkEmpty(snap *state.Snapshot, name string) error {
 		}
 		switch running, outputs := snap.Remaining(n); {
 		case n.Status == sheaf.NodeReady && running+outputs > 0:
-			return sheaf.Conflict.Errorf("%s has work or the only copies of outputs", name).WithField("force").
+			return sheaf.Conflict.Errorf("%s has work or outputs", name).WithField("force").
 				WithHint("drain it first; to remove it at once, and lose them, add -force")
-		case outputs > 0:
-			return sheaf.Conflict.Errorf("%s is down, and has the only copies of %s", name, phrase.Count(outputs, "output")).
+		case outputs > 0 && snap.OnlyCopies(n) > 0:
+			return sheaf.Conflict.Errorf("%s is down, and has the only copies of %s", name, phrase.Count(snap.OnlyCopies(n), "output")).
 				WithField("force").WithHint("start its agent, so that they can move; to remove it at once, and lose them, add -force")
 		}
 	}

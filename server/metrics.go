@@ -46,9 +46,11 @@ type collector struct{ s *Server }
 // Describe implements prometheus.Collector.
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	c.s.timings.Describe(out)
+	c.s.copied.Describe(out)
 	for _, d := range []*prometheus.Desc{metricLeader, metricIndex, metricLevel, metricNodes, metricRuns, metricAvoided,
 		metricDeadEvaluations, metricPoolDesired, metricPoolNodes, metricQuotaLimit, metricQuotaGuarantee, metricQuotaUsed,
-		metricResults, metricTolerance, metricVoters, metricContact, metricDrivers, metricNotifications, metricDropped} {
+		metricResults, metricTolerance, metricVoters, metricContact, metricDrivers, metricNotifications, metricDropped, metricSingle,
+		metricSingleAge} {
 		out <- d
 	}
 }
@@ -56,6 +58,7 @@ func (c collector) Describe(out chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.s.timings.Collect(out)
+	c.s.copied.Collect(out)
 	gauge := func(d *prometheus.Desc, v int, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v), labels...)
 	}
@@ -99,6 +102,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	gauge(metricLeader, 1)
 	collectQuotas(snap, out)
+	collectCopies(t, out)
 	for _, p := range t.Evaluator.Pools(func(string) bool { return false }) {
 		gauge(metricPoolDesired, p.Desired, p.Name)
 		gauge(metricPoolNodes, len(p.Nodes), p.Name)

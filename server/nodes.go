@@ -90,7 +90,7 @@ func (s *Server) MemberNode(name string) *membership.Node {
 func describeUnreachable(t *leader.Term, snap *state.Snapshot, r *state.Run) (lines []string) {
 	for n := range snap.Nodes() {
 		problem := t.Prober.Status(&n.Node).Problem
-		if problem != "" && len(lines) < maxAvoidedListed && (!r.Status.Terminal() || r.OutputsOn(n.Number) > 0) {
+		if problem != "" && len(lines) < maxAvoidedListed && (!r.Status.Terminal() || r.IsHeldOn(n.Number)) {
 			lines = append(lines, "node "+n.Name+": "+problem)
 		}
 	}

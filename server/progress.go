@@ -40,6 +40,7 @@ func computeProgress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progres
 	if m.Running.Len() == 0 && m.Rate == 0 && len(p.Waiting) > 0 && !isOnlyQueued {
 		p.Stuck = p.Waiting[0]
 	}
+	p.Waiting = append(p.Waiting, copyWaits(t, r)...)
 	if reason := t.Tracker.Background(r.ID); reason != "" {
 		p.Waiting = slices.Insert(p.Waiting, 0, reason)
 	}
@@ -119,7 +120,7 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 		if reason := t.Tracker.Background(id); reason != "" && !r.Status.Terminal() {
 			e.Summary = append(e.Summary, "waiting "+reason)
 		}
-		e.Summary = append(e.Summary, waits...)
+		e.Summary = slices.Concat(e.Summary, waits, copyWaits(t, r))
 		if started, won := t.Tracker.Backups(id); partition < 0 && started > 0 {
 			e.Summary = append(e.Summary, fmt.Sprintf("%d backups were started for slow partitions, and %d of them finished first",
 				started, won))
@@ -151,6 +152,8 @@ func summarizeRun(snap *state.Snapshot, r *state.Run) string {
 		return fmt.Sprintf("the run has ended: %s", r.Status)
 	case r.Split.Active:
 		return "its inputs are being listed and split" + where(r.Split.Node)
+	case r.IsCopying():
+		return "its outputs have their second copies, and it is about to end"
 	case r.Reduce.Active:
 		return "its reduce " + strconv.Quote(r.Job.Reduce.Name) + " is running over the outputs of all partitions" + where(r.Reduce.Node)
 	case r.Result.Publishing:
@@ -184,6 +187,8 @@ func summarizePartition(snap *state.Snapshot, r *state.Run, p sheaf.Partition) [
 	case sheaf.PartitionSucceeded:
 		if sheaf.IsRegionNode(p.Node) {
 			lines = append(lines, fmt.Sprintf("attempt %d on %s was committed", p.Attempt, sheaf.OnNode(p.Node)))
+		} else if p.Copy != "" {
+			lines = append(lines, fmt.Sprintf("attempt %d was committed, and is stored on nodes %s and %s", p.Attempt, p.Node, p.Copy))
 		} else if p.Node != "" { // another node may have run it
 			lines = append(lines, fmt.Sprintf("attempt %d was committed, and is stored on %s", p.Attempt, sheaf.OnNode(p.Node)))
 		}

@@ -19,6 +19,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -113,6 +115,7 @@ type Server struct {
 	service    *rpc.Service
 	events     *events.Log
 	timings    *timings
+	copied     *prometheus.CounterVec
 	requesters *requesters
 	nodes      *rpc.Nodes
 	gateway    *gateway.Gateway
@@ -148,7 +151,7 @@ func New(c Config) (*Server, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	s := &Server{config: c, peers: newPeers(c.Dialer), events: events.New(), timings: newTimings(),
+	s := &Server{config: c, peers: newPeers(c.Dialer), events: events.New(), timings: newTimings(), copied: newCopiedCounter(),
 		requesters: newRequesters(), poster: notify.NewPoster(c.Notify), identityChanged: make(chan struct{}, 1),
 		ready: make(chan struct{})}
 	s.nodes = rpc.NewNodes(c.Dialer, func(node sheaf.NodeID) {
@@ -279,6 +282,7 @@ func (s *Server) runTerm(ctx context.Context, number uint64) error {
 		Lease: c.Heartbeat.Lease, Grace: c.Heartbeat.Grace, OutputsGrace: c.Heartbeat.Outputs,
 		SupportedLevel: s.supportedLevel, LevelError: s.levelError, PeerClocks: s.peerClocks, Restored: restored,
 		ReuseNodes: s.reuseNodes, Admission: s.regions.admission, CheckPeerLevels: s.checkPeerLevels,
+		OnCopied: func(purpose string, bytes uint64) { s.copied.WithLabelValues(purpose).Add(float64(bytes)) },
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup

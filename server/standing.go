@@ -11,11 +11,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// PutStanding creates a standing job or changes it. Runs that it has started continue unchanged.
+// PutStanding creates a standing job or changes it. Runs that it has started continue unchanged. Its uploads are copied
+// first: nobody will be there to send them again.
 func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing, error) {
 	c, err := s.putCommand(ctx, &job)
 	if err != nil {
 		return sheaf.Standing{}, err
+	}
+	if t := s.term.Load(); t != nil && !t.Copier.AwaitUploads(ctx, fsm.StandingUploads(c.JobJson)) {
+		return sheaf.Standing{}, sheaf.Unavailable.New(sheaf.MsgCopyingUploads).WithHint(sheaf.HintTryAgain)
 	}
 	stored, err := s.writeStanding(ctx, c)
 	return stored, s.nameHome(&job, err)

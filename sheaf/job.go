@@ -21,6 +21,7 @@ type Job struct {
 	Reuse       bool              `json:"reuse,omitempty"`   // run only what has changed since earlier runs
 	Isolation   string            `json:"isolation"`         // IsolationPartition or IsolationRun
 	Backups     bool              `json:"backups"`           // a slow partition may get a second attempt, on another node
+	Copies      int               `json:"copies,omitempty"`  // on how many clients its results are kept, 1 or 2; default: 2
 	Meta        map[string]string `json:"meta,omitempty"`    // free text that stays with the job
 	Compat      []string          `json:"compat,omitempty"`  // with "bacalhau", tasks also get its variables
 	After       []string          `json:"after,omitempty"`   // jobs or runs that must succeed first

@@ -69,7 +69,8 @@ type Partition struct {
 	Attempt  uint32         `json:"attempt"`                     // of the latest execution; 0 if there was none
 	Failures int            `json:"failures"`                    // attempts that count against retry.attempts
 	Losses   int            `json:"losses"`                      // in this generation
-	Node     NodeID         `json:"node,omitempty"`              // of the latest attempt
+	Node     NodeID         `json:"node,omitempty"`              // of the latest attempt; once that has ended, a node that stores it
+	Copy     NodeID         `json:"copy,omitempty"`              // a second node that stores it
 	ExitCode *int           `json:"exit_code,omitempty"`         // of the latest attempt
 	Reason   string         `json:"reason,omitempty"`            // why it failed, or why it waits
 	Started  *time.Time     `json:"started,omitempty"`           // when that attempt began

@@ -35,11 +35,12 @@ type RunStub struct {
 	Status     RunStatus       `json:"status"`         // succeeded, failed and cancelled are final, until a retry
 	Generation int             `json:"generation"`     // increases with each retry of the run
 	Partitions PartitionCounts `json:"partitions"`
-	Error      string          `json:"error,omitempty"`   // the root cause
-	Submitted  time.Time       `json:"submitted"`         // when it was created
-	Started    *time.Time      `json:"started,omitempty"` // time of its first placement
-	Ended      *time.Time      `json:"ended,omitempty"`   // when it reached a final status
-	Stuck      string          `json:"stuck,omitempty"`   // why nothing of it runs; only in summaries, and lists with active runs first
+	Error      string          `json:"error,omitempty"`     // the root cause
+	Submitted  time.Time       `json:"submitted"`           // when it was created
+	Started    *time.Time      `json:"started,omitempty"`   // time of its first placement
+	Ended      *time.Time      `json:"ended,omitempty"`     // when it reached a final status
+	Stuck      string          `json:"stuck,omitempty"`     // why nothing of it runs; only in summaries, and lists with active runs first
+	Unreached  int             `json:"unreached,omitempty"` // committed outputs that are lost or on nodes that are down; in lists, of finished runs
 
 	Submitter string       `json:"submitter,omitempty"` // name of the caller's token or certificate
 	Totals    *UsageTotals `json:"totals,omitempty"`    // of all attempts; absent if the run was submitted below level 8
@@ -61,7 +62,7 @@ type RunSummary struct {
 	Failures     []ErrorGroup    `json:"failures,omitempty"`      // grouped by message, at most 10
 	Warnings     []string        `json:"warnings,omitempty"`      // from the split and from checks during the run
 	Conflict     *OutputConflict `json:"conflict,omitempty"`      // the first one found between committed outputs: the merge will fail
-	Unreached    int             `json:"unreached,omitempty"`     // committed outputs whose node is unavailable
+	Copies       *SingleCopies   `json:"copies,omitempty"`        // of a finished run; absent with one client, or with copies = 1
 	ResultSHA    string          `json:"result_sha,omitempty"`    // digest of the sealed result's manifest
 	Published    string          `json:"published,omitempty"`     // URL of the published manifest, or of the CAR file
 	PublishedCID string          `json:"published_cid,omitempty"` // root of that CAR file
@@ -115,4 +116,36 @@ type FailedInput struct {
 // because it expects the files that the split listed.
 func (g ErrorGroup) InputChanged() bool {
 	return strings.Contains(g.Message, MsgChangedSinceSplit) || strings.Contains(g.Message, MsgChangedSinceListing)
+}
+
+// MsgCopyingUploads is the error about a standing job that can be stored soon.
+const MsgCopyingUploads = "its uploads are still being copied to a second client"
+
+// Reasons why outputs have only one copy.
+const (
+	CopyPending     = "pending"     // it is being made, or waits for its turn
+	CopyDown        = "down"        // a client that has or could take it is down
+	CopyFull        = "full"        // no other client has room
+	CopyUnreachable = "unreachable" // the clients cannot reach each other
+	CopyUnreadable  = "unreadable"  // the first copy cannot be read
+	CopyOutdated    = "outdated"    // a client runs an earlier release
+	CopyNoClient    = "no_client"   // the other clients are ineligible or draining, or there are none
+)
+
+// SingleCopies counts outputs that the loss of one client would destroy. The manifest of a result counts as one.
+type SingleCopies struct {
+	Outputs int    `json:"outputs"`          // 0 if everything is on two clients
+	Code    string `json:"code,omitempty"`   // pending, down, full, unreachable, unreadable, outdated or no_client
+	Reason  string `json:"reason,omitempty"` // the same in words
+}
+
+// CopyReport says what has only one copy in a region. It leaves out jobs with copies = 1, and runs that are still working.
+type CopyReport struct {
+	Runs       int            `json:"runs"`              // with such outputs
+	Uploads    int            `json:"uploads"`           // likewise
+	Reasons    []SingleCopies `json:"reasons,omitempty"` // one for each code, the most outputs first
+	Oldest     Duration       `json:"oldest,omitempty"`  // how long the leader has known of the first of them
+	RepairRate float64        `json:"repair_rate"`       // bytes per second, recently
+	// IsActive is false if the region makes no copies: it has only one lasting client, or its log is below level 23.
+	IsActive bool `json:"active"`
 }

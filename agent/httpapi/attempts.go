@@ -71,15 +71,19 @@ func (a *API) attempts(ctx context.Context, snap *state.Snapshot, r *state.Run, 
 		})
 	}
 	_ = g.Wait()
-	// A pushed or moved attempt is on two nodes. A transient client ran it, but only the other one will stay.
-	transient := func(t api.Try) int {
+	// A pushed or copied attempt is on several nodes. The best of them has run it, and is not transient.
+	ranOn := snap.RanOn(r, p.Index)
+	rank := func(t api.Try) int {
 		if n := snap.Node(t.Node); n != nil && n.Transient != nil {
+			return 2
+		}
+		if t.Node != ranOn {
 			return 1
 		}
 		return 0
 	}
 	slices.SortStableFunc(out.Tries, func(a, b api.Try) int {
-		return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), cmp.Compare(transient(a), transient(b)), cmp.Compare(a.Node, b.Node))
+		return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Node, b.Node))
 	})
 	// A region repeats what it has preempted under the same number.
 	out.Tries = slices.CompactFunc(out.Tries, func(a, b api.Try) bool { return a.Attempt == b.Attempt && !sheaf.IsRegionNode(a.Node) })

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -179,11 +180,11 @@ func (w *endedWriter) send(ctx context.Context, snap *state.Snapshot, run *state
 		p := snap.Partition(run, i)
 		list[k] = describeEnded(p)
 		if w.logs && p.State == sheaf.PartitionFailed && hasSeveralHosts(snap, run) {
-			list[k].Host = hostOf(snap, p.Node)
+			list[k].Host = hostOf(snap, cmp.Or(snap.RanOn(run, i), p.Node))
 		}
 		if w.logs && p.Node != "" {
 			producerRun, index := producer(run, p)
-			refs = append(refs, outputs.RecordRef{Node: p.Node, Run: producerRun, Partition: index, Attempt: p.Attempt, Tag: k,
+			refs = append(refs, outputs.RecordRef{Node: p.Node, Copy: p.Copy, Run: producerRun, Partition: index, Attempt: p.Attempt, Tag: k,
 				Optional: p.State == sheaf.PartitionFailed}) // a failed partition is not run again when its node is lost
 		}
 	}

@@ -43,8 +43,8 @@ func (a *API) listFailedOutputs(w http.ResponseWriter, r *http.Request, in *stru
 	headers.write(w)
 	out := newNDJSONWriter(w)
 	out.begin()
-	var mu sync.Mutex // guards out and silent
-	unreachable := 0
+	var mu sync.Mutex // guards out and the next two
+	unreachable, isListed := 0, map[[2]uint32]bool{}
 	g, ctx := errgroup.WithContext(r.Context())
 	g.SetLimit(nodeConcurrency)
 	nodes := slices.Collect(snap.Nodes())
@@ -57,7 +57,9 @@ func (a *API) listFailedOutputs(w http.ResponseWriter, r *http.Request, in *stru
 			err := a.readFailedOutputs(ctx, n, req, func(f api.FailedOutput) error {
 				mu.Lock()
 				defer mu.Unlock()
-				writeErr = out.write(f)
+				if k := [2]uint32{uint32(f.Partition), f.Attempt}; !isListed[k] || n.Remote != "" { // a final one has two copies
+					isListed[k], writeErr = true, out.write(f)
+				}
 				return writeErr
 			})
 			if err != nil && writeErr == nil && sheaf.ClassOf(nodeError(n.ID, err)) != sheaf.NotFound {
@@ -108,18 +110,17 @@ func (a *API) readFailedOutputs(ctx context.Context, n *state.Node, req *wire.Re
 }
 
 // locateFile finds the node that has a file: that of the partition's latest execution, unless the request names one.
-func (a *API) locateFile(ctx context.Context, in *FileRead) (*state.Run, sheaf.Partition, wire.NodesClient, error) {
+func (a *API) locateFile(ctx context.Context, in *FileRead) (*state.Run, sheaf.Partition, error) {
 	if in.Node == "" {
 		return a.locateExecution(ctx, in.ExecutionRead)
 	}
 	_, run, _, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
-		return nil, sheaf.Partition{}, nil, err
+		return nil, sheaf.Partition{}, err
 	}
 	n, err := parsePartition(run, in.Partition)
 	if err != nil {
-		return nil, sheaf.Partition{}, nil, err
+		return nil, sheaf.Partition{}, err
 	}
-	conn, err := a.Server.Node(sheaf.NodeID(in.Node))
-	return run, sheaf.Partition{Index: n, Node: sheaf.NodeID(in.Node)}, conn, err
+	return run, sheaf.Partition{Index: n, Node: sheaf.NodeID(in.Node)}, nil
 }

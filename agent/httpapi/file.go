@@ -77,7 +77,7 @@ func setDigestHeaders(w http.ResponseWriter, sum string) {
 
 // file sends the bytes of a file, or a range of them.
 func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
-	run, p, conn, err := a.locateFile(r.Context(), in)
+	run, p, err := a.locateFile(r.Context(), in)
 	if err != nil {
 		return err
 	}
@@ -96,12 +96,12 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	open := func() (grpc.ServerStreamingClient[wire.FilePiece], *wire.FilePiece, error) {
-		stream, err := conn.ReadFile(ctx, &wire.ReadFileRequest{
+		stream, _, err := a.openFile(ctx, p, &wire.ReadFileRequest{
 			Run: string(producerRun), Partition: uint32(producerIndex), Attempt: uint32(attempt), Output: in.Output, Path: []byte(in.Path),
 			Offset: rng.from, Length: rng.length, Suffix: rng.suffix, Describe: true,
 		})
 		if err != nil {
-			return nil, nil, nodeError(p.Node, err)
+			return nil, nil, err
 		}
 		first, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -162,4 +162,12 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 		panic(http.ErrAbortHandler) // the data already sent cannot be retracted
 	}
 	return nil
+}
+
+// openFile opens a file of a partition on one of its nodes.
+func (a *API) openFile(ctx context.Context, p sheaf.Partition, req *wire.ReadFileRequest,
+) (grpc.ServerStreamingClient[wire.FilePiece], sheaf.NodeID, error) {
+	return openEither(a, p.Node, p.Copy, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.FilePiece], error) {
+		return conn.ReadFile(ctx, req)
+	})
 }

@@ -261,6 +261,9 @@ func (a *API) stub(ctx context.Context, r *state.Run) sheaf.RunStub {
 		s.Partitions.Running = min(a.Server.Progress(r.ID).Running.Len(), s.Partitions.Assigned)
 		s.Partitions.Assigned -= s.Partitions.Running
 	}
+	if r.Status.Terminal() {
+		s.Unreached = a.Server.UnavailableOutputs(a.Server.Snapshot(), r)
+	}
 	return s
 }
 
@@ -310,8 +313,11 @@ func (a *API) summary(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: a.Server.UnavailableOutputs(snap, r),
+	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Copies: a.Server.RunCopies(snap, r),
 		Conflict: snap.Conflict(r), Reads: r.Reads, StartedBy: r.StartedBy()}
+	if !r.Status.Terminal() {
+		out.Unreached = a.Server.UnavailableOutputs(snap, r)
+	}
 	p := a.Server.Progress(r.ID)
 	out.Rate, out.Slowest, out.Waiting, out.Stuck, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Stuck, p.Backups
 	out.Warnings = slices.Concat(r.Warnings(), unusableHosts(snap, r), memoryRestarts(snap, r),

@@ -73,17 +73,19 @@ func (a *API) copyPart(ctx context.Context, w io.Writer, snap *state.Snapshot, r
 		path = part.Path
 	}
 	body, err := part.Open(0, 0, func(offset, length int64) (io.ReadCloser, error) {
-		conn, err := a.dialPartitionNode(snap, run, p)
-		if err != nil {
+		if err := a.checkStored(snap, run, p); err != nil {
 			return nil, err
 		}
 		producerRun, producerIndex := producer(run, p)
-		stream, err := conn.ReadFile(ctx, &wire.ReadFileRequest{
+		stream, node, err := a.openFile(ctx, p, &wire.ReadFileRequest{
 			Run: string(producerRun), Partition: uint32(producerIndex), Attempt: part.Attempt, Output: f.Output, Path: []byte(path),
 			Offset: uint64(offset),
 			Length: uint64(length),
 		})
-		return io.NopCloser(readPieces(p.Node, stream.Recv)), nodeError(p.Node, err)
+		if err != nil {
+			return nil, err
+		}
+		return io.NopCloser(readPieces(node, stream.Recv)), nil
 	})
 	if err != nil {
 		return err

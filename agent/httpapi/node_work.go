@@ -51,7 +51,7 @@ func (a *API) nodeWork(ctx context.Context, in *NodeParam) (*Body[api.NodeWork],
 func jobsWithOutputs(ctx context.Context, snap *state.Snapshot, n *state.Node) []string {
 	jobs := map[string]bool{}
 	for r := range snap.Runs() {
-		if !r.IsPack() && r.OutputsOn(n.Number) > 0 && aclFrom(ctx).Allows(ReadJobs, r.Job.Namespace) {
+		if !r.IsPack() && r.IsHeldOn(n.Number) && aclFrom(ctx).Allows(ReadJobs, r.Job.Namespace) {
 			jobs[strings.TrimPrefix(r.Job.Namespace+"/"+r.Job.Name, sheaf.DefaultNamespace+"/")] = true
 		}
 	}

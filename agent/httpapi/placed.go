@@ -54,7 +54,7 @@ func placeRequests(snap *state.Snapshot, run *state.Run, report api.PlacedReques
 	byNode := map[sheaf.NodeID]*wire.PlaceRequest{}
 	if report.Partitions == "" {
 		for n := range snap.Nodes() {
-			if run.OutputsOn(n.Number) > 0 {
+			if run.IsHeldOn(n.Number) {
 				byNode[n.ID] = &wire.PlaceRequest{Run: string(run.ID)}
 			}
 		}
@@ -70,14 +70,16 @@ func placeRequests(snap *state.Snapshot, run *state.Run, report api.PlacedReques
 	for _, x := range partitions {
 		for i := x.First; i <= x.Last; i++ {
 			p := snap.Partition(run, i)
-			if p.State != sheaf.PartitionSucceeded || p.Node == "" {
-				continue
+			for _, node := range []sheaf.NodeID{p.Node, p.Copy} {
+				if p.State != sheaf.PartitionSucceeded || node == "" {
+					continue
+				}
+				if byNode[node] == nil {
+					byNode[node] = &wire.PlaceRequest{Run: string(run.ID), To: report.To, Drop: report.Drop}
+				}
+				req := byNode[node]
+				req.Partition, req.Attempt = append(req.Partition, uint32(i)), append(req.Attempt, p.Attempt)
 			}
-			if byNode[p.Node] == nil {
-				byNode[p.Node] = &wire.PlaceRequest{Run: string(run.ID), To: report.To, Drop: report.Drop}
-			}
-			req := byNode[p.Node]
-			req.Partition, req.Attempt = append(req.Partition, uint32(i)), append(req.Attempt, p.Attempt)
 		}
 	}
 	return byNode, nil

@@ -289,8 +289,11 @@ func appendAtoms(to []api.Atom, atoms []sheaf.Atom) []api.Atom {
 
 // complete adds the state's data about its execution to a part.
 func (o *provenanceBuilder) complete(p *api.ProvenancePart) {
-	p.NodeName = nodeName(o.snap, p.Node)
 	if current := o.snap.Partition(o.run, p.Partition); current.Attempt == p.Attempt {
 		p.MadeBy, p.Started, p.Ended = current.MadeBy, current.Started, current.Ended
+		if current.Node != "" {
+			p.Node = o.snap.RanOn(o.run, p.Partition)
+		}
 	}
+	p.NodeName = nodeName(o.snap, p.Node)
 }

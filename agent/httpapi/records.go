@@ -66,7 +66,7 @@ func (a *API) eachRecord(ctx context.Context, snap *state.Snapshot, run *state.R
 				continue
 			}
 			producerRun, producerIndex := producer(run, p)
-			item := outputs.RecordRef{Node: p.Node, Run: producerRun, Partition: producerIndex, Attempt: p.Attempt, Tag: i,
+			item := outputs.RecordRef{Node: p.Node, Copy: p.Copy, Run: producerRun, Partition: producerIndex, Attempt: p.Attempt, Tag: i,
 				Optional: p.State == sheaf.PartitionFailed}
 			if err := reader.Add(ctx, item); err != nil {
 				return err

@@ -22,35 +22,34 @@ type ExecutionRead struct {
 	Attempt   string `query:"attempt" maxLength:"12" doc:"number of the attempt; default: the one in the partition's status"`
 }
 
-// locateExecution finds a run, the latest execution of a partition, and a connection to its node.
-func (a *API) locateExecution(ctx context.Context, in ExecutionRead) (*state.Run, sheaf.Partition, wire.NodesClient, error) {
+// locateExecution finds a run, and the latest execution of a partition, which a node has.
+func (a *API) locateExecution(ctx context.Context, in ExecutionRead) (*state.Run, sheaf.Partition, error) {
 	snap, run, _, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
-		return nil, sheaf.Partition{}, nil, err
+		return nil, sheaf.Partition{}, err
 	}
 	n, err := parsePartition(run, in.Partition)
 	if err != nil {
-		return nil, sheaf.Partition{}, nil, err
+		return nil, sheaf.Partition{}, err
 	}
 	p := snap.Partition(run, n)
-	conn, err := a.dialPartitionNode(snap, run, p)
-	return run, p, conn, err
+	return run, p, a.checkStored(snap, run, p)
 }
 
-// dialPartitionNode connects to the node of a partition's latest execution, or returns why there is none.
-func (a *API) dialPartitionNode(snap *state.Snapshot, run *state.Run, p sheaf.Partition) (wire.NodesClient, error) {
+// checkStored returns why no node can be asked for a partition's latest execution, or nil.
+func (a *API) checkStored(snap *state.Snapshot, run *state.Run, p sheaf.Partition) error {
 	// A node that has reported an output as missing may still have its logs and other files.
 	if lost := a.Server.OutputLoss(snap, run, p.Index); lost != nil && (p.Node == "" || lost.Class == sheaf.Unavailable) {
-		return nil, lost
+		return lost
 	}
 	if p.Node != "" {
-		return a.Server.Node(p.Node)
+		return nil
 	}
 	msg := fmt.Sprintf("partition %d has not run yet", p.Index)
 	if p.ExitCode != nil || p.Failures > 0 {
 		msg = fmt.Sprintf("no node has the latest attempt of partition %d", p.Index)
 	}
-	return nil, sheaf.NotFound.New(msg).WithField("partition").WithHintf("`agent job explain %s/%d` explains why", run.Arguments(), p.Index)
+	return sheaf.NotFound.New(msg).WithField("partition").WithHintf("`agent job explain %s/%d` explains why", run.Arguments(), p.Index)
 }
 
 // lossErrorOr replaces the error of a node that does not find an output, if that output is known to be lost.
@@ -97,12 +96,12 @@ func (a *API) results(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return err
 	}
-	return withLossHint(run, copyStream(w, node, stream.Recv, (*wire.ResultPiece).GetData))
+	return copyStream(w, node, stream.Recv, (*wire.ResultPiece).GetData)
 }
 
 // hasEmptyResult reports whether a run has succeeded without anything to merge, for example after an empty split.
 func hasEmptyResult(run *state.Run) bool {
-	return run.Status == sheaf.RunSucceeded && !run.Result.Sealed
+	return run.Status == sheaf.RunSucceeded && !run.Result.Sealed && !run.Result.Expired
 }
 
 // withLossHint adds a hint to the error of a node that has lost a run's merged manifest.
@@ -113,10 +112,13 @@ func withLossHint(run *state.Run, err error) error {
 	return err
 }
 
-// openMergedManifest opens the manifest of a run's merged result on the node that built it. paths, unless nil, names the wanted
+// openMergedManifest opens the manifest of a run's merged result on a node that has it. paths, unless nil, names the wanted
 // lines.
 func (a *API) openMergedManifest(ctx context.Context, snap *state.Snapshot, run *state.Run,
 	paths *wire.ResultPaths) (grpc.ServerStreamingClient[wire.ResultPiece], sheaf.NodeID, error) {
+	if run.Result.Expired {
+		return nil, "", run.ExpiredError()
+	}
 	if !run.Result.Sealed {
 		return nil, "", sheaf.Conflict.Errorf("run %s has no merged result: it is %s", run.ID, run.Status).WithField("job").
 			WithHint("`agent job wait` waits until it ends; `agent job results -partial` downloads the committed outputs")
@@ -124,13 +126,12 @@ func (a *API) openMergedManifest(ctx context.Context, snap *state.Snapshot, run 
 	if lost := snap.ManifestLoss(run); lost != nil {
 		return nil, "", lost
 	}
-	node := snap.NodeByNumber(run.Result.Node)
-	conn, err := a.Server.Node(node.ID)
-	if err != nil {
-		return nil, "", err
-	}
-	stream, err := conn.ReadResult(ctx, &wire.ReadResultRequest{Run: string(run.ID), MergeAttempt: run.Result.Attempt, Paths: paths})
-	return stream, node.ID, nodeError(node.ID, err)
+	req := &wire.ReadResultRequest{Run: string(run.ID), MergeAttempt: run.Result.Attempt, Paths: paths, Digest: run.Result.Digest[:]}
+	stream, node, err := openEither(a, snap.NodeID(run.Result.Node), snap.NodeID(run.Result.Copy),
+		func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.ResultPiece], error) {
+			return conn.ReadResult(ctx, req)
+		})
+	return stream, node, withLossHint(run, err)
 }
 
 // copyStream copies a node's stream to the response. After the first bytes, an error can only break the connection, so that no
@@ -163,7 +164,7 @@ func (a *API) logs(w http.ResponseWriter, r *http.Request, in *struct {
 	Offset string `query:"offset" maxLength:"20" doc:"number of bytes to skip"`
 	Tail   string `query:"tail" maxLength:"20" doc:"number of lines to return from the end"`
 }) error {
-	run, p, conn, err := a.locateExecution(r.Context(), in.ExecutionRead)
+	run, p, err := a.locateExecution(r.Context(), in.ExecutionRead)
 	if err != nil {
 		return err
 	}
@@ -187,19 +188,18 @@ func (a *API) logs(w http.ResponseWriter, r *http.Request, in *struct {
 		req.Attempt = p.Attempt
 	}
 	if req.Attempt < p.Attempt {
-		if t := a.findAttempt(r.Context(), run, p, req.Attempt); t != nil && t.Node != p.Node {
-			p.Node = t.Node
-			if conn, err = a.Server.Node(t.Node); err != nil {
-				return err
-			}
+		if t := a.findAttempt(r.Context(), run, p, req.Attempt); t != nil {
+			p.Node, p.Copy = t.Node, ""
 		}
 	}
-	stream, err := conn.ReadLog(r.Context(), req)
+	stream, node, err := openEither(a, p.Node, p.Copy, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.LogPiece], error) {
+		return conn.ReadLog(r.Context(), req)
+	})
 	if err != nil {
-		return nodeError(p.Node, err)
+		return a.lossErrorOr(run, p.Index, err)
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	return a.lossErrorOr(run, p.Index, copyStream(w, p.Node, stream.Recv, withDropNote))
+	return a.lossErrorOr(run, p.Index, copyStream(w, node, stream.Recv, withDropNote))
 }
 
 // withDropNote returns a piece of a log, preceded by a note if rotation dropped bytes before it.

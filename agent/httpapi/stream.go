@@ -127,7 +127,7 @@ func nodeError(node sheaf.NodeID, err error) error {
 	case codes.PermissionDenied:
 		return sheaf.Denied.New(s.Message())
 	case codes.DataLoss:
-		class = sheaf.Internal
+		return sheaf.NotFound.Errorf("node %s: %s", node, s.Message()).WithHint("`agent job retry -lost` makes it again")
 	}
 	return class.Errorf("query node %s: %s", node, s.Message())
 }

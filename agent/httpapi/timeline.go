@@ -60,7 +60,7 @@ func timedAttempts(snap *state.Snapshot, r *state.Run, running []server.RunningA
 			for i, row := range r.Partitions.In(s) {
 				attempt := api.TimelineTry{Partition: i, StartMs: row.StartedMs, DurationMs: int64(row.DurationMs),
 					Failed: s == sheaf.PartitionFailed}
-				if row.StartedMs > 0 && row.Node != 0 && !yield(timedAttempt{attempt, row.Node}) {
+				if row.StartedMs > 0 && row.Node != 0 && !yield(timedAttempt{attempt, row.Holders().RanOn()}) {
 					return
 				}
 			}

@@ -1,6 +1,6 @@
 // Package diskgc keeps free space on the disk of a client's data directory. Above a limit it first removes
 // outputs of failed attempts, and files that were fetched from elsewhere, since they can be fetched again. It never removes a result. It
-// reports its runs to the servers, in case it has missed a deletion.
+// reports its runs to the servers, which may move them away, or have it delete second copies.
 package diskgc
 
 import (
@@ -15,6 +15,12 @@ import (
 
 // maxRuns bounds the runs in one request, the largest first: about 300 KiB of names and sizes.
 const maxRuns = 4096
+
+// Shortages cause checks at most so often, and for at most a tenth of the time: each may measure all runs.
+const (
+	minShortageInterval = 500 * time.Millisecond
+	restFactor          = 9
+)
 
 // Limits set how full the disk may be, in percent of its size; 100 is no limit.
 type Limits struct {
@@ -41,6 +47,16 @@ func (l Limits) Available(u Usage) int64 {
 	return max(int64(float64(u.Bytes+u.FreeBytes)*float64(l.Disk)/100)-u.Bytes, 0)
 }
 
+// HasInodes reports whether files can be added within the limit.
+func (l Limits) HasInodes(u Usage) bool {
+	_, files := l.excess(u)
+	return files == 0
+}
+
+// ForRepair returns the limits of copies that nothing waits for: 80 % by default. So they do not return to a disk that has just been
+// relieved.
+func (l Limits) ForRepair() Limits { return Limits{Disk: l.Disk * 8 / 9, Inodes: l.Inodes * 8 / 9} }
+
 // RunUsage is the disk space that a run uses.
 type RunUsage struct {
 	Run          sheaf.RunID
@@ -61,6 +77,8 @@ type Collector struct {
 	Report func(bytes, files int64, runs []RunUsage)
 	Logger *slog.Logger
 
+	Shortage <-chan int64 // bytes that work is about to need; each causes a check
+
 	underPressure bool // as last logged
 }
 
@@ -68,26 +86,39 @@ type Collector struct {
 func (c *Collector) Run(ctx context.Context) error {
 	tick := time.NewTicker(c.Interval)
 	defer tick.Stop()
-	for {
-		err := c.collect(ctx)
+	for wanted := int64(0); ; {
+		began := time.Now()
+		err := c.collect(ctx, wanted)
 		if err != nil && ctx.Err() == nil {
 			c.Logger.Warn("cannot free disk space", "error", err)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
+		rest := time.After(max(minShortageInterval, restFactor*time.Since(began)))
+		for shortage, isDue := (<-chan int64)(nil), false; !isDue; {
+			select {
+			case <-rest:
+				shortage = c.Shortage
+			case wanted = <-shortage:
+				isDue = true
+			case <-tick.C:
+				wanted, isDue = 0, true
+			case <-ctx.Done():
+				return ctx.Err()
+			}
 		}
 	}
 }
 
-// collect checks the disk once and frees space if needed.
-func (c *Collector) collect(ctx context.Context) error {
+// collect checks the disk once and frees space if it is over its limit, or has less than is wanted.
+func (c *Collector) collect(ctx context.Context, wanted int64) error {
 	u, err := c.Measure()
 	if err != nil {
 		return err
 	}
 	bytes, files := c.Limits.excess(u)
+	isOverLimit := bytes > 0 || files > 0
+	if lacking := wanted - u.FreeBytes; lacking <= u.Bytes { // otherwise nothing would help
+		bytes = max(bytes, lacking)
+	}
 	if bytes > 0 {
 		freed, err := c.Shrink(ctx, bytes)
 		if err != nil {
@@ -120,7 +151,7 @@ func (c *Collector) collect(ctx context.Context) error {
 		files = 0
 	}
 	canFree := bytes > 0 || files > 0
-	if !c.underPressure {
+	if isOverLimit && !c.underPressure {
 		c.underPressure = true
 		c.Logger.Error("disk usage is over its limit: delete runs with `agent job delete`, or lower keep or retention",
 			"used", u.Bytes, "free", u.FreeBytes, "files", u.Files, "of runs", all.Bytes)

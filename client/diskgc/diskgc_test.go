@@ -50,7 +50,7 @@ func TestCollect(t *testing.T) {
 			},
 			Logger: slog.New(slog.DiscardHandler),
 		}
-		if err := k.collect(t.Context()); err != nil {
+		if err := k.collect(t.Context(), 0); err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Join(calls, " "); got != c.want {

@@ -32,6 +32,8 @@ type Space struct {
 	Reclaim func(bytes int64) int64
 	// Reclaimable measures those bytes. It may stop once it has found enough.
 	Reclaimable func(enough int64) int64
+	// OnShortage, if set, is called with the bytes of a request that has left less than the floor.
+	OnShortage func(bytes int64)
 
 	mu       sync.Mutex
 	credit   int64 // what may be written until the next measurement
@@ -56,6 +58,9 @@ func (s *Space) make(bytes int64) (free int64, ok bool) {
 	wanted := bytes + min(maxFloor, (u.Bytes+u.FreeBytes)/4)
 	if free = u.FreeBytes; free < wanted {
 		free += s.Reclaim(wanted - free)
+	}
+	if free < wanted && bytes > 0 && s.OnShortage != nil {
+		s.OnShortage(bytes)
 	}
 	s.credit = (free - wanted) / 2 // others write too
 	return free, true

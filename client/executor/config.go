@@ -7,6 +7,7 @@ import (
 	"github.com/sheaf-run/agent/client/devices"
 	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/client/executor/driverpool"
+	"github.com/sheaf-run/agent/client/executor/holder"
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
@@ -56,6 +57,7 @@ type Config struct {
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
 	// PeerAt connects to the service of the node at an address.
 	PeerAt func(address string) (wire.NodesClient, error)
+	Room   holder.Room
 	// Space frees the disk for executions and pushes.
 	Space *diskgc.Space
 	// BeforeAttempt is called before a worker gets a partition; see localexec.Shell. It may be nil.

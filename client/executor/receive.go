@@ -94,7 +94,11 @@ func (e *Executor) handleMessage(m *wire.FromServer) {
 	case *wire.FromServer_Guarantees:
 		core.Guarantee(b.Guarantees, now)
 	case *wire.FromServer_Fetch:
-		e.Holder.Fetch(b.Fetch, e.cfg.PeerAt)
+		e.Holder.Fetch(b.Fetch, e.cfg.PeerAt, e.cfg.Room)
+	case *wire.FromServer_Shed:
+		e.Holder.Shed(b.Shed)
+	case *wire.FromServer_WantedDisk:
+		e.cfg.Space.OnShortage(int64(b.WantedDisk))
 	case *wire.FromServer_Expected:
 		e.Auditor.Verify(b.Expected)
 	case *wire.FromServer_End:

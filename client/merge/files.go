@@ -21,8 +21,26 @@ func (m *Merge) openAt(ctx context.Context, f *sheaf.File, p sheaf.Part, offset 
 	return p.Open(offset, 0, func(offset, length int64) (io.ReadCloser, error) { return m.openFile(ctx, f, p, offset, length) })
 }
 
-// openFile opens a partition's file, here or on the node that has it; length 0 reads to its end.
+// openFile opens a partition's file, here or on the node that has it; length 0 reads to its end. If that fails, the servers may name
+// another copy by now.
 func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
+	r, err := m.openOnNode(ctx, f, p, offset, length)
+	if err == nil || ctx.Err() != nil {
+		return r, err
+	}
+	outs, _ := m.readHeadFrom(ctx, p.Partition, true) // the first error says more
+	if len(outs.GetPartition()) == 0 || len(outs.Attempt) == 0 || len(outs.Node) == 0 || int(outs.Node[0]) >= len(outs.Nodes) {
+		return nil, err
+	}
+	node := sheaf.NodeID(outs.Nodes[outs.Node[0]])
+	if int(outs.Partition[0]) != p.Partition || outs.Attempt[0] != p.Attempt || node == p.Node || node == "" {
+		return nil, err
+	}
+	p.Node = node
+	return m.openOnNode(ctx, f, p, offset, length)
+}
+
+func (m *Merge) openOnNode(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
 	name := cmp.Or(p.Path, f.Path)
 	run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
 	if p.Node == m.Node {

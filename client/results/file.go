@@ -116,7 +116,7 @@ func (x *result) locateInPage(p page, partition int) (location, error) {
 		return keeperOf(outs), nil
 	}
 	i, found := slices.BinarySearch(outs.Partition, uint32(partition))
-	if !found || int(outs.Node[i]) >= len(outs.Nodes) {
+	if !found || int(outs.Node[i]) >= len(outs.Nodes) || outs.Nodes[outs.Node[i]] == "" {
 		return location{}, x.lostError(partition)
 	}
 	loc := location{node: sheaf.NodeID(outs.Nodes[outs.Node[i]]), run: x.run, partition: partition, attempt: outs.Attempt[i],

@@ -24,7 +24,7 @@ func (n *Nodes) Checkout(req *wire.CheckoutRequest, stream grpc.ServerStreamingS
 	if err != nil || partition.Job == nil {
 		return toStatus(sheaf.Invalid.New("the partition cannot be read").WithCause(err))
 	}
-	w := bufio.NewWriterSize(pieceWriter{stream}, pieceLen)
+	w := bufio.NewWriterSize(pieceWriter(func(b []byte) error { return stream.Send(&wire.ResultPiece{Data: b}) }), pieceLen)
 	sources := s.Sources.For(partition.Job.Namespace)
 	if err := packer.Write(withGrants(ctx, req), w, &partition, req.GetChunks(), sources, s.TempDir); err != nil {
 		return toStatus(err)
@@ -33,14 +33,12 @@ func (n *Nodes) Checkout(req *wire.CheckoutRequest, stream grpc.ServerStreamingS
 }
 
 // pieceWriter sends its data in messages of at most pieceLen bytes.
-type pieceWriter struct {
-	stream grpc.ServerStreamingServer[wire.ResultPiece]
-}
+type pieceWriter func([]byte) error
 
-func (w pieceWriter) Write(data []byte) (n int, err error) {
+func (send pieceWriter) Write(data []byte) (n int, err error) {
 	for n < len(data) {
 		end := min(len(data), n+pieceLen)
-		if err := w.stream.Send(&wire.ResultPiece{Data: data[n:end]}); err != nil {
+		if err := send(data[n:end]); err != nil {
 			return n, err
 		}
 		n = end

@@ -2,13 +2,13 @@ package serve
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"io"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"errors"
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
@@ -51,28 +51,26 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 	if listed != nil {
 		head.Sha256 = listed.SHA256
 	}
-	sum := sha256.New()
-	err = copyPieces(f, func(b []byte) error {
-		if whole {
-			sum.Write(b)
-		}
+	send := func(b []byte) error {
 		p := cmp.Or(head, &wire.FilePiece{}) // the first piece carries the header
 		head = nil
 		p.Data = b
 		return stream.Send(p)
-	})
-	if err == nil && head != nil { // no bytes, but the header still has to be sent
-		err = stream.Send(head)
 	}
-	if err != nil || !whole {
-		return err
+	if whole && head.Sha256 != "" {
+		err = copyVerified(f, head.Sha256, send)
+	} else {
+		err = copyPieces(f, send)
 	}
-	if listed != nil && listed.SHA256 != "" && listed.SHA256 != hex.EncodeToString(sum.Sum(nil)) {
+	if errors.Is(err, errDiffers) {
 		s.ReportMissing(run, k.Partition, k.Attempt, "a file of its output is damaged")
 		return status.Errorf(codes.DataLoss, "file %q of output %q of %s is corrupt: it differs from the committed file",
 			output.Clip(listed.Path), listed.Output, sheaf.NewExecutionID(run, k.Partition, k.Attempt))
 	}
-	return nil
+	if err == nil && head != nil { // no bytes, but the header still has to be sent
+		err = stream.Send(head)
+	}
+	return err
 }
 
 // openPart opens the requested part of a file, and returns the size of the whole file.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -72,23 +73,8 @@ func sendRecord(stream recordStream, req *wire.ReadRecordsRequest, st *store.Run
 			"the manifest of partition %d has %d bytes, more than one message holds; update the agent that asks for it",
 			rec.Partition, len(rec.Manifest))
 	}
-	m := &wire.ReadRecordsReply{
-		Partition:     uint32(rec.Partition),
-		Attempt:       rec.Attempt,
-		ExitCode:      rec.ExitCode,
-		Generation:    rec.Generation,
-		Outcome:       uint32(rec.Outcome),
-		Failure:       uint32(rec.Failure),
-		StartedMs:     rec.Started.UnixMilli(),
-		DurationMs:    uint32(rec.Duration.Milliseconds()),
-		CpuMs:         uint32(rec.CPU.Milliseconds()),
-		PeakMemory:    uint64(rec.PeakMemory),
-		Message:       rec.Message,
-		Executor:      rec.Executor,
-		StdoutMissing: rec.Stdout.Dropped,
-		StderrMissing: rec.Stderr.Dropped,
-		ManifestJson:  rec.Manifest,
-	}
+	m := transfer.Describe(rec)
+	m.ManifestJson = rec.Manifest
 	if req.GetLogs() && len(rec.Manifest) > 0 { // as for a drain
 		m.PlacedAt = st.PlacedAt(store.Key{Partition: rec.Partition, Attempt: rec.Attempt})
 	}

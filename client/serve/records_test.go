@@ -127,7 +127,7 @@ func serveStore(t *testing.T, st *store.Store) wire.NodesClient {
 		Store: st, Keys: &datatoken.Keys{},
 		Follow:              func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
 		ReportMissing:       func(sheaf.RunID, int, uint32, string) {},
-		ReportMissingResult: func(sheaf.RunID, uint32) {},
+		ReportMissingResult: func(sheaf.RunID, uint32, []byte) {},
 	})
 	g := grpc.NewServer(wire.ServerOptions()...)
 	wire.RegisterNodesServer(g, nodes)

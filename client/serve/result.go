@@ -6,6 +6,12 @@ import (
 
 	"google.golang.org/grpc"
 
+	"encoding/hex"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -29,7 +35,7 @@ func (n *Nodes) ReadResult(req *wire.ReadResultRequest, stream grpc.ServerStream
 	f, err := st.OpenMerged(req.GetMergeAttempt())
 	if err != nil {
 		if sheaf.ClassOf(err) == sheaf.NotFound {
-			s.ReportMissingResult(sheaf.RunID(req.GetRun()), req.GetMergeAttempt())
+			s.ReportMissingResult(sheaf.RunID(req.GetRun()), req.GetMergeAttempt(), nil)
 		}
 		return toStatus(err)
 	}
@@ -38,7 +44,15 @@ func (n *Nodes) ReadResult(req *wire.ReadResultRequest, stream grpc.ServerStream
 	if err != nil {
 		return toStatus(err)
 	}
-	return copyPieces(lines, func(b []byte) error { return stream.Send(&wire.ResultPiece{Data: b}) })
+	send := func(b []byte) error { return stream.Send(&wire.ResultPiece{Data: b}) }
+	if req.GetPaths() != nil || len(req.GetDigest()) == 0 {
+		return copyPieces(lines, send)
+	}
+	if err = copyVerified(lines, hex.EncodeToString(req.Digest), send); errors.Is(err, errDiffers) {
+		s.ReportMissingResult(sheaf.RunID(req.GetRun()), req.GetMergeAttempt(), req.Digest)
+		return status.Errorf(codes.DataLoss, "the merged manifest of run %s is corrupt", req.GetRun())
+	}
+	return err
 }
 
 // selectLines returns a part of a merged manifest, or all of it without paths.

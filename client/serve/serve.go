@@ -13,6 +13,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"crypto/sha256"
+	"encoding/hex"
+
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/swarm"
 	"github.com/sheaf-run/agent/client/transfer"
@@ -53,8 +56,10 @@ type Source struct {
 	Hold func(context.Context, *transfer.Receiver) (*wire.PushReply, error)
 	// ReportMissing reports that an attempt's record or files are missing or corrupt.
 	ReportMissing func(run sheaf.RunID, partition int, attempt uint32, reason string)
-	// ReportMissingResult reports that the merged manifest of an attempt is missing.
-	ReportMissingResult func(run sheaf.RunID, attempt uint32)
+	// ReportMissingResult reports the merged manifest of an attempt if it is missing, or differs from a digest that may be nil.
+	ReportMissingResult func(run sheaf.RunID, attempt uint32, digest []byte)
+	// FindMissing lists the expected outputs that are not in the store.
+	FindMissing func(*wire.Expected) (*wire.Lacking, error)
 	// FreeSpace returns how many bytes of uploads the store can take.
 	FreeSpace func() (int64, error)
 	// Swarm has the files that this node shares with their other readers.
@@ -105,6 +110,34 @@ func copyPieces(r io.Reader, send func([]byte) error) error {
 			return toStatus(err)
 		}
 	}
+}
+
+// errDiffers is the error of [copyVerified] about other content.
+var errDiffers = errors.New("the content has another digest")
+
+// copyVerified is like copyPieces, for content with a sha256 in hex. It sends the last piece only if that is right, so that a reader
+// never gets all of a damaged file, and nothing of a small one.
+func copyVerified(r io.Reader, digest string, send func([]byte) error) error {
+	buf := pieceBuffers.Get().(*[pieceLen]byte)
+	defer pieceBuffers.Put(buf)
+	sum, last := sha256.New(), buf[:0]
+	err := copyPieces(r, func(b []byte) (err error) {
+		if len(last) > 0 {
+			err = send(last)
+		}
+		sum.Write(b)
+		last = append(last[:0], b...)
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case hex.EncodeToString(sum.Sum(nil)) != digest:
+		return errDiffers
+	case len(last) == 0:
+		return nil
+	}
+	return send(last)
 }
 
 // grpcCodes maps error classes to gRPC codes.

@@ -94,7 +94,7 @@ func TestTokens(t *testing.T) {
 		Store: newTestStore(t), Keys: &keys,
 		Follow:              func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
 		ReportMissing:       func(sheaf.RunID, int, uint32, string) {},
-		ReportMissingResult: func(sheaf.RunID, uint32) {},
+		ReportMissingResult: func(sheaf.RunID, uint32, []byte) {},
 	})
 	defer nodes.Close()
 

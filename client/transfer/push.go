@@ -11,6 +11,9 @@ import (
 	"slices"
 	"time"
 
+	"crypto/sha256"
+	"encoding/hex"
+
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -64,7 +67,7 @@ func Push(ctx context.Context, holder wire.NodesClient, st *store.Run, results *
 // sendResults returns how many results it has sent, and why it could not read the next one. Errors of the stream stay in sender.
 func sendResults(ctx context.Context, sender *pushSender, st *store.Run, results *wire.Results) (sent int, readErr error) {
 	sender.send(&wire.PushRequest{Run: results.Run, Results: results})
-	w := pushWriter{bufio.NewWriterSize(sender, bufferSize), sender}
+	w := pushWriter{Writer: bufio.NewWriterSize(sender, bufferSize), sender: sender}
 	for ; sent < len(results.Partition); sent++ {
 		readErr = w.writeResult(ctx, st, resultKey(results, sent), sent)
 		if readErr != nil {
@@ -106,11 +109,17 @@ func (s *pushSender) Write(b []byte) (int, error) {
 // pushWriter encodes the data of a push. Errors of its Writer persist, so not every write is checked.
 type pushWriter struct {
 	*bufio.Writer
-	sender *pushSender
+	sender   *pushSender // nil for a pull
+	verifies bool        // it hashes the files, so that a damaged one is known to be damaged here
 }
 
 func (w pushWriter) writeNumber(n int64) {
 	_, _ = w.Write(binary.AppendUvarint(w.AvailableBuffer(), uint64(n)))
+}
+
+func (w pushWriter) writeBytes(b []byte) {
+	w.writeNumber(int64(len(b)))
+	_, _ = w.Write(b)
 }
 
 // writeResult writes the result with this index in the push. Its trace precedes its data, in a message of its own.
@@ -127,6 +136,12 @@ func (w pushWriter) writeResult(ctx context.Context, st *store.Run, k store.Key,
 		_ = w.Flush() // the sender keeps the error
 		w.sender.send(&wire.PushRequest{Trace: trace, TracedResult: uint32(index)})
 	}
+	return w.writeData(ctx, st, rec, false)
+}
+
+// writeData writes the files and logs of a record. Of an output that is placed, it writes only the manifest.
+func (w pushWriter) writeData(ctx context.Context, st *store.Run, rec store.Record, isPlaced bool) (err error) {
+	k := store.Key{Partition: rec.Partition, Attempt: rec.Attempt}
 	var failed []byte
 	if rec.Outcome != sheaf.OutcomeSucceeded {
 		failed, err = st.FailedManifest(k)
@@ -134,10 +149,13 @@ func (w pushWriter) writeResult(ctx context.Context, st *store.Run, k store.Key,
 			return err
 		}
 	}
-	for _, manifest := range [][]byte{failed, rec.Manifest} {
-		if err := w.writeFiles(st, k, manifest); err != nil {
-			return err
-		}
+	if err := w.writeFiles(st, k, failed); err != nil {
+		return err
+	}
+	if isPlaced {
+		w.writeBytes(rec.Manifest)
+	} else if err := w.writeFiles(st, k, rec.Manifest); err != nil {
+		return err
 	}
 	if err := w.writeLog(ctx, st, k, false, rec.Stdout.Size); err != nil {
 		return err
@@ -150,8 +168,7 @@ func (w pushWriter) writeFiles(st *store.Run, k store.Key, manifest []byte) erro
 	if err != nil {
 		return err
 	}
-	w.writeNumber(int64(len(manifest)))
-	_, _ = w.Write(manifest)
+	w.writeBytes(manifest)
 	for _, f := range m.Files {
 		if f.Link != "" || f.Size == 0 || f.Object != nil {
 			continue
@@ -160,12 +177,27 @@ func (w pushWriter) writeFiles(st *store.Run, k store.Key, manifest []byte) erro
 		if err != nil {
 			return err
 		}
-		_, err = io.CopyN(w, from, f.Size)
-		if err = errors.Join(err, from.Close()); err != nil {
+		if err = errors.Join(w.writeContent(from, f), from.Close()); err != nil {
 			return fmt.Errorf("send file %q of output %q: %w", output.Clip(f.Path), f.Output, err)
 		}
 	}
 	return nil
+}
+
+// errDamaged is the error about a file that differs from its manifest.
+var errDamaged = errors.New("it is damaged")
+
+func (w pushWriter) writeContent(from io.Reader, f sheaf.File) error {
+	if !w.verifies {
+		_, err := io.CopyN(w, from, f.Size)
+		return err
+	}
+	sum := sha256.New()
+	_, err := io.CopyN(w, io.TeeReader(from, sum), f.Size)
+	if errors.Is(err, io.EOF) || err == nil && hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
+		return errDamaged
+	}
+	return err
 }
 
 func (w pushWriter) writeLog(ctx context.Context, st *store.Run, k store.Key, stderr bool, size int64) error {

@@ -135,7 +135,7 @@ func FuzzReceive(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s, to := newPushStore(t)
 		if written, _ := receive(s, results, data); len(written) > 0 {
-			if rec, err := to.Record(3, 2); err != nil || !to.HasFiles(rec) || output.Digest(rec.Manifest) != rec.Digest {
+			if rec, err := to.Record(3, 2); err != nil || !to.HasFiles(rec, io.Discard) || output.Digest(rec.Manifest) != rec.Digest {
 				t.Errorf("got record %+v, %v, want a complete copy", rec, err)
 			}
 		}

@@ -35,6 +35,8 @@ type Receiver struct {
 	in     *bufio.Reader
 	run    *store.Run
 	traced *wire.PushRequest // the last message with a trace
+	// placedAt is where the command has put the files of the next attempt, which do not follow then.
+	placedAt string
 }
 
 // Keys returns the attempts of the push.
@@ -103,36 +105,48 @@ func (r *Receiver) attempt(i int) (written bool, err error) {
 	if recorded && !old.SameExecution(rec) {
 		return false, sheaf.Invalid.New("this node has another output of that attempt")
 	}
-	written = !recorded || !r.run.HasFiles(old)
+	written = !recorded || !r.run.HasFiles(old, io.Discard)
+	if _, err := r.in.Peek(1); err != nil { // the trace comes in a message before the data
+		return false, err
+	}
+	if int(r.traced.GetTracedResult()) == i {
+		rec.Trace = r.traced.GetTrace()
+	}
+	return written, r.store(rec, written, !recorded)
+}
+
+// store reads the data of an attempt. It stores the files of its output with write, and everything else too with isNew.
+func (r *Receiver) store(rec store.Record, write, isNew bool) (err error) {
+	k := store.Key{Partition: rec.Partition, Attempt: rec.Attempt}
 	var logs *store.Logs
 	defer func() {
 		if err != nil && logs != nil {
 			logs.Discard()
 		}
-		if err != nil && written {
+		if err != nil && write {
 			err = errors.Join(err, r.run.DeleteOutput(k))
 		}
 	}()
-	if rec.Manifest, err = r.outputs(rec, written, !recorded); err != nil {
-		return written, err
+	if rec.Manifest, err = r.outputs(rec, write, isNew); err != nil {
+		return err
 	}
-	if !recorded {
-		if logs, err = r.run.Logs(k); err != nil {
-			return written, err
+	if isNew {
+		if logs, err = r.run.NewLogs(k); err != nil {
+			return err
 		}
 	}
 	for _, stderr := range []bool{false, true} {
 		if err := r.log(logs, stderr); err != nil {
-			return written, err
+			return err
 		}
 	}
-	if !written {
-		return false, nil
+	switch {
+	case !write:
+		return nil
+	case r.Results == nil: // a pull
+		return r.run.Replace(rec, logs)
 	}
-	if int(r.traced.GetTracedResult()) == i {
-		rec.Trace = r.traced.GetTrace()
-	}
-	return true, r.run.Append(rec, logs)
+	return r.run.Append(rec, logs)
 }
 
 // outputs reads the files of an attempt, and returns its manifest. It stores its outputs with write, and its failed ones with keepFailed.
@@ -159,8 +173,11 @@ func (r *Receiver) outputs(rec store.Record, write, keepFailed bool) ([]byte, er
 	if err := acceptObjects(r.run, r.Bucket, m); err != nil {
 		return nil, err
 	}
+	if r.placedAt != "" {
+		return encoded, r.run.MarkPlaced([]store.Key{k}, r.placedAt)
+	}
 	if write && r.Admit != nil {
-		if err := r.Admit(rec, sheaf.StoredBytes(m.Files), k == resultKey(r.Results, 0)); err != nil {
+		if err := r.Admit(rec, sheaf.StoredBytes(m.Files), r.Results != nil && k == resultKey(r.Results, 0)); err != nil {
 			return nil, err
 		}
 	}

@@ -1,27 +1,38 @@
-// Package transfer copies outputs, with their records and logs, between nodes: a [Transfer] pulls committed ones from a node that is
-// drained, and a transient client calls [Push] to hand new ones to a holder's [Receiver]. It checks everything against its digest, and
-// reports only durable copies. The servers' log decides which node holds an output.
+// Package transfer copies outputs, with their records and logs, between nodes: a [Transfer] pulls committed ones at the leader's request,
+// and a transient client calls [Push] to hand new ones to a holder's [Receiver]. It checks everything against its digest, and reports only
+// durable copies. The servers' log decides which nodes hold an output.
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
+	"syscall"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxConcurrentFiles is how many files of one attempt are read concurrently: enough to hide a round trip.
-const maxConcurrentFiles = 8
+const (
+	// maxConcurrentFiles is how many files of one attempt are read concurrently: enough to hide a round trip.
+	maxConcurrentFiles = 8
+	// progressInterval is how often a transfer reports that bytes move.
+	progressInterval = 2 * time.Second
+	// pullTimeout ends a pull during which nothing moves.
+	pullTimeout = 30 * time.Second
+	// smallRoom is the room below which a disk is not worth another try with other outputs.
+	smallRoom = 1 << 20
+)
+
+// errFull ends a transfer that would exceed its room.
+var errFull = errors.New("is full")
 
 // Transfer is one batch.
 type Transfer struct {
@@ -30,21 +41,75 @@ type Transfer struct {
 	Locks *Locks
 	// Peer connects to the service of the node at an address.
 	Peer func(address string) (wire.NodesClient, error)
+	// The rest is only for a Fetch with Pull. Room is how many bytes may be stored, and Reclaim frees space for some of those.
+	Room     int64
+	Reclaim  func(bytes int64)
+	Progress func(*wire.Fetched)
+
+	reply           *wire.Fetched
+	admitted        int64        // bytes of files
+	bytes, verified atomic.Int64 // received, and read here
 }
 
 // Do copies the outputs. The reply lists the copies and the reason for each failure.
 func (t *Transfer) Do(ctx context.Context) *wire.Fetched {
 	f := t.Fetch
-	reply := &wire.Fetched{Id: f.GetId(), Kept: &wire.Executions{Run: f.GetOutputs().GetRun()}}
-	if err := t.do(datatoken.NewContext(ctx, f.GetToken()), reply); err != nil {
-		reply.Error = err.Error()
+	t.reply = &wire.Fetched{Id: f.GetId(), Kept: &wire.Executions{Run: f.GetOutputs().GetRun()}, Unreadable: &wire.Executions{}}
+	ctx, cancel := context.WithCancelCause(datatoken.NewContext(ctx, f.GetToken()))
+	defer cancel(nil)
+	if f.GetPull() {
+		go t.watch(ctx, cancel)
 	}
-	return reply
+	switch err := t.do(ctx); {
+	case errors.Is(err, errFull), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		t.reply.Refusal, t.reply.Error = errFull.Error(), "its disk is full"
+		t.reply.IsTooLarge = errors.Is(err, errFull) && t.Room-t.bytes.Load() > smallRoom
+	case err != nil:
+		t.reply.Error = sheaf.Shorten(cmp.Or(context.Cause(ctx), err).Error(), store.MaxMessage)
+	}
+	t.reply.Bytes = uint64(t.bytes.Load())
+	return t.reply
 }
 
-func (t *Transfer) do(ctx context.Context, reply *wire.Fetched) error {
-	o := t.Fetch.GetOutputs()
-	st, err := t.Store.Run(sheaf.RunID(o.GetRun()))
+// watch reports progress, and cancels a transfer without any.
+func (t *Transfer) watch(ctx context.Context, cancel context.CancelCauseFunc) {
+	tick := time.NewTicker(progressInterval)
+	defer tick.Stop()
+	for done, movedAt := int64(0), time.Now(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if now := t.bytes.Load() + t.verified.Load(); now > done {
+			done, movedAt = now, time.Now()
+			t.Progress(&wire.Fetched{Id: t.Fetch.GetId(), IsProgress: true, Bytes: uint64(t.bytes.Load())})
+		} else if time.Since(movedAt) >= pullTimeout {
+			cancel(fmt.Errorf("nothing has arrived for %v", pullTimeout))
+		}
+	}
+}
+
+// admit is called before some bytes of files are stored.
+func (t *Transfer) admit(bytes int64) error {
+	if t.admitted += bytes; t.admitted >= t.Room {
+		return errFull
+	}
+	t.Reclaim(bytes)
+	return nil
+}
+
+// received counts bytes that have arrived. That bounds logs and manifests, whose size is not known before.
+func (t *Transfer) received(bytes int) error {
+	if t.bytes.Add(int64(bytes))-bufferSize > t.Room && t.Fetch.GetPull() {
+		return errFull
+	}
+	return nil
+}
+
+func (t *Transfer) do(ctx context.Context) error {
+	run := sheaf.RunID(t.Fetch.GetOutputs().GetRun())
+	st, err := t.Store.Run(run)
 	if err != nil {
 		return err
 	}
@@ -53,21 +118,31 @@ func (t *Transfer) do(ctx context.Context, reply *wire.Fetched) error {
 		return err
 	}
 	if t.Fetch.GetMergeAttempt() > 0 {
-		if err := t.copyMergedManifest(ctx, st, peer); err != nil {
-			return err
+		err := t.copyMergedManifest(ctx, st, peer)
+		t.reply.Result, t.reply.UnreadableResult = err == nil, isUnreadable(err)
+		if err != nil {
+			return fmt.Errorf("copy the merged manifest: %w", err)
 		}
-		reply.Result = true
 	}
 	items, err := t.items()
 	if err != nil || len(items) == 0 {
 		return err
 	}
-	unlock, err := t.Locks.Lock(ctx, sheaf.RunID(o.GetRun()), itemKeys(items))
+	unlock, err := t.Locks.Lock(ctx, run, itemKeys(items))
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	stored, err := t.copyRecords(ctx, st, peer, items)
+	stored, wanted := t.findIntact(ctx, st, items)
+	if len(wanted) > 0 {
+		pull := t.pullByFile
+		if t.Fetch.GetPull() {
+			pull = t.pull
+		}
+		var pulled []item
+		pulled, err = pull(ctx, st, peer, wanted)
+		stored = append(stored, pulled...)
+	}
 	if len(stored) == 0 {
 		return err
 	}
@@ -80,9 +155,7 @@ func (t *Transfer) do(ctx context.Context, reply *wire.Fetched) error {
 		return errors.Join(err, aerr)
 	}
 	for _, w := range stored {
-		reply.Kept.First = append(reply.Kept.First, uint32(w.key.Partition))
-		reply.Kept.Count = append(reply.Kept.Count, 1)
-		reply.Kept.Attempt = append(reply.Kept.Attempt, w.key.Attempt)
+		t.reply.Kept.Add(w.key.Partition, w.key.Attempt)
 	}
 	return err
 }
@@ -101,34 +174,53 @@ func itemKeys(items []item) []store.Key {
 	return keys
 }
 
-func (t *Transfer) items() ([]item, error) {
-	o := t.Fetch.GetOutputs()
-	if len(o.First) != len(o.Count) || len(o.First) != len(o.Attempt) {
-		return nil, errors.New("the list of outputs has columns of different lengths")
-	}
-	var list []item
-	for i, first := range o.First {
-		for p := range min(o.Count[i], sheaf.MaxPartitions) {
-			offset := 32 * len(list)
-			if offset+32 > len(t.Fetch.Digest) {
-				return nil, errors.New("the list of outputs has fewer digests than outputs")
-			}
-			list = append(list, item{store.Key{Partition: int(first + p), Attempt: o.Attempt[i]}, [32]byte(t.Fetch.Digest[offset:])})
+func (t *Transfer) items() (list []item, err error) {
+	for partition, attempt := range t.Fetch.GetOutputs().All() {
+		offset := 32 * len(list)
+		if offset+32 > len(t.Fetch.Digest) {
+			return nil, errors.New("the list of outputs has fewer digests than outputs")
 		}
+		list = append(list, item{store.Key{Partition: partition, Attempt: attempt}, [32]byte(t.Fetch.Digest[offset:])})
 	}
 	return list, nil
 }
 
-// copyMergedManifest copies the merged manifest.
+// findIntact divides attempts into those that are here already, and the others. It reads every byte of the former: a copy that was
+// dropped because it is damaged must not come back.
+func (t *Transfer) findIntact(ctx context.Context, st *store.Run, list []item) (intact, others []item) {
+	progress := writerFunc(func(b []byte) (int, error) {
+		t.verified.Add(int64(len(b)))
+		return len(b), ctx.Err()
+	})
+	for rec, err := range st.Records(Spans(t.Fetch.Outputs)) {
+		w := list[len(intact)+len(others)]
+		isFailure := w.digest == [32]byte{}
+		if err == nil && (isFailure || rec.Digest == w.digest && st.HasFiles(rec, progress)) && st.HasLogs(ctx, rec, progress) {
+			intact = append(intact, w)
+		} else {
+			others = append(others, w)
+		}
+	}
+	return intact, others
+}
+
+// copyMergedManifest copies the merged manifest, unless it is here.
 func (t *Transfer) copyMergedManifest(ctx context.Context, st *store.Run, peer wire.NodesClient) error {
-	attempt := t.Fetch.GetMergeAttempt()
-	if f, err := st.OpenMerged(attempt); err == nil {
-		f.Close()
+	attempt, digest := t.Fetch.GetMergeAttempt(), t.Fetch.GetMergedDigest()
+	if len(digest) != sha256.Size {
+		return errors.New("the request has no digest")
+	}
+	if st.HasMerged(attempt, [32]byte(digest)) {
 		return nil
 	}
-	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: t.Fetch.Outputs.Run, MergeAttempt: attempt})
+	if t.Fetch.GetPull() && t.Room <= 0 {
+		return errFull
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: t.Fetch.Outputs.Run, MergeAttempt: attempt, Digest: digest})
 	if err != nil {
-		return fmt.Errorf("read the merged manifest: %w", err)
+		return err
 	}
 	w, err := st.CreateMerged(attempt)
 	if err != nil {
@@ -136,136 +228,24 @@ func (t *Transfer) copyMergedManifest(ctx context.Context, st *store.Run, peer w
 	}
 	defer func() { _ = w.Close() }() // no-op after Commit
 	sum := sha256.New()
-	for {
-		p, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return fmt.Errorf("read the merged manifest: %w", err)
-		}
-		sum.Write(p.GetData())
-		if _, err := w.Write(p.GetData()); err != nil {
-			return err
-		}
+	_, err = io.Copy(io.MultiWriter(w, sum), wire.NewDataReader(func() ([]byte, error) {
+		piece, err := stream.Recv()
+		return piece.GetData(), cmp.Or(err, t.received(len(piece.GetData())))
+	}))
+	if err != nil {
+		return err
 	}
-	if got := [32]byte(sum.Sum(nil)); got != [32]byte(t.Fetch.GetMergedDigest()) {
-		return fmt.Errorf("the merged manifest has the digest %x, not %x", got, t.Fetch.GetMergedDigest())
+	if got := sum.Sum(nil); [32]byte(got) != [32]byte(digest) {
+		return sheaf.Invalid.Errorf("it has the digest %x, not %x", got, digest)
 	}
 	return w.Commit()
 }
 
-// copyRecords copies the wanted attempts and returns the ones in the store.
-func (t *Transfer) copyRecords(ctx context.Context, st *store.Run, peer wire.NodesClient, list []item) ([]item, error) {
-	var stored []item
-	req := &wire.ReadRecordsRequest{Run: t.Fetch.Outputs.Run, Logs: true}
-	var requested []item
-	for _, w := range list {
-		if rec, err := st.Record(w.key.Partition, w.key.Attempt); err == nil && rec.Digest == w.digest && st.HasFiles(rec) {
-			stored = append(stored, w) // already here: an earlier reply was lost
-			continue
-		}
-		requested = append(requested, w)
-		req.First = append(req.First, uint32(w.key.Partition))
-		req.Count = append(req.Count, 1)
-		req.Attempt = append(req.Attempt, w.key.Attempt)
+// Spans returns the ranges of executions, whose columns are even.
+func Spans(e *wire.Executions) []store.Span {
+	spans := make([]store.Span, len(e.GetFirst()))
+	for i, first := range e.GetFirst() {
+		spans[i] = store.Span{First: int(first), Count: int(min(e.Count[i], sheaf.MaxPartitions)), Attempt: e.Attempt[i]}
 	}
-	if len(requested) == 0 {
-		return stored, nil
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	recv, err := wire.Records(ctx, peer, req, wire.MaxManifest)
-	if err != nil {
-		return stored, fmt.Errorf("read records: %w", err)
-	}
-	for _, w := range requested {
-		if err := t.copyRecord(ctx, st, peer, recv, w); err != nil {
-			return stored, fmt.Errorf("partition %d, attempt %d: %w", w.key.Partition, w.key.Attempt, err)
-		}
-		stored = append(stored, w)
-	}
-	return stored, nil
-}
-
-// copyRecord copies one attempt: its record and logs, which recv returns in pieces, and its files.
-func (t *Transfer) copyRecord(ctx context.Context, st *store.Run, peer wire.NodesClient, recv func() (*wire.ReadRecordsReply, error),
-	w item) (err error) {
-	first, err := recv()
-	if err != nil {
-		return fmt.Errorf("read its record: %w", err)
-	}
-	if int(first.GetPartition()) != w.key.Partition || first.GetAttempt() != w.key.Attempt {
-		return fmt.Errorf("got the record of attempt %d at partition %d instead", first.GetAttempt(), first.GetPartition())
-	}
-	succeeded := w.digest != [32]byte{}
-	if got := output.Digest(first.GetManifestJson()); succeeded && got != w.digest {
-		return fmt.Errorf("its manifest has the digest %x, not %x as committed", got, w.digest)
-	}
-	logs, err := st.Logs(w.key)
-	if err != nil {
-		return err
-	}
-	appended := false
-	defer func() {
-		if !appended {
-			logs.Discard()
-		}
-	}()
-	for m := first; ; {
-		for i, data := range [][]byte{m.GetStdout(), m.GetStderr()} {
-			if len(data) > 0 {
-				if _, err := logs.Write(i == 1, data); err != nil {
-					return err
-				}
-			}
-		}
-		if !m.GetMore() {
-			break
-		}
-		if m, err = recv(); err != nil {
-			return fmt.Errorf("read its logs: %w", err)
-		}
-	}
-	manifest := first.GetManifestJson()
-	if !succeeded {
-		manifest = nil // files of a failed attempt are not kept
-	}
-	if err := t.copyFiles(ctx, st, peer, w.key, manifest, first.GetPlacedAt()); err != nil {
-		return errors.Join(err, st.DeleteOutput(w.key))
-	}
-	appended = true
-	return st.Append(store.Record{
-		Partition: w.key.Partition, Attempt: w.key.Attempt, Generation: first.GetGeneration(),
-		Outcome: sheaf.Outcome(first.GetOutcome()), Failure: sheaf.FailureKind(first.GetFailure()), ExitCode: first.GetExitCode(),
-		Started: time.UnixMilli(first.GetStartedMs()), Duration: time.Duration(first.GetDurationMs()) * time.Millisecond,
-		CPU: time.Duration(first.GetCpuMs()) * time.Millisecond, PeakMemory: int64(first.GetPeakMemory()), Message: first.GetMessage(),
-		Trace: first.GetTrace(), Manifest: manifest, Digest: w.digest,
-	}, logs)
-}
-
-// copyFiles copies the files of an attempt and creates its links, unless its command has placed them somewhere.
-func (t *Transfer) copyFiles(ctx context.Context, st *store.Run, peer wire.NodesClient, k store.Key, manifest []byte,
-	placedAt string) error {
-	list, err := output.Decode(manifest)
-	if err != nil || len(list.Files) == 0 {
-		return err
-	}
-	if err := acceptObjects(st, t.Fetch.GetBucket(), list); err != nil {
-		return err
-	}
-	if placedAt != "" {
-		return st.MarkPlaced([]store.Key{k}, placedAt)
-	}
-	roots, err := createRoots(st, k, list.Files)
-	if err != nil {
-		return err
-	}
-	defer roots.close()
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(maxConcurrentFiles)
-	for _, f := range list.Files {
-		g.Go(func() error { return writeFile(roots[f.Output], f, remoteFile(ctx, peer, t.Fetch.Outputs.Run, k, f)) })
-	}
-	return g.Wait()
+	return spans
 }

@@ -32,6 +32,10 @@ func (s *session) store(ctx context.Context) error {
 	for _, job := range p.Jobs {
 		old, oldErr := client.Standing(ctx, job.Namespace, job.Name)
 		standing, err := client.PutStanding(ctx, *job)
+		for err != nil && strings.Contains(err.Error(), sheaf.MsgCopyingUploads) { // the server has waited for some seconds
+			s.UI.Hintf("%s: %s", job.Name, sheaf.MsgCopyingUploads)
+			standing, err = client.PutStanding(ctx, *job)
+		}
 		if err != nil {
 			if len(stored) > 0 {
 				s.UI.Warnf("only these jobs were stored: %s\nsubmit the file again", strings.Join(names, ", "))

@@ -66,6 +66,15 @@ groups:
           description: "`agent job explain RUN` says what a run waits for: nodes, drivers, memory or inputs."
           runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafworkstuck
 
+      - alert: SheafSingleCopy
+        expr: max by (cluster) (sheaf_outputs_single_copy_oldest_seconds) > 900
+        labels:
+          severity: warning
+        annotations:
+          summary: Some results have been on only one client for 15 minutes
+          description: "`agent cluster status` says why. Start the client that is down, add one, or free space."
+          runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafsinglecopy
+
       - alert: SheafNodeAvoided
         expr: sum by (cluster) (sheaf_server_nodes_avoided) > 0
         for: 30m

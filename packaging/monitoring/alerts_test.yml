@@ -229,3 +229,24 @@ tests:
       - alertname: SheafAuditLogIncomplete
         eval_time: 60m
         exp_alerts: []
+
+  - name: results keep one copy until a client returns
+    interval: 1m
+    input_series:
+      - series: sheaf_outputs_single_copy_oldest_seconds{instance="a"}
+        values: 0+60x30 0x10
+    alert_rule_test:
+      - alertname: SheafSingleCopy
+        eval_time: 14m
+        exp_alerts: []
+      - alertname: SheafSingleCopy
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Some results have been on only one client for 15 minutes
+              description: "`agent cluster status` says why. Start the client that is down, add one, or free space."
+              runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafsinglecopy
+      - alertname: SheafSingleCopy
+        eval_time: 35m
+        exp_alerts: []

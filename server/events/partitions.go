@@ -44,6 +44,10 @@ func (d *deriver) command(a fsm.AppliedEntry) {
 		if a.Reply.Moved > 0 && len(c.MoveOutputs.Outputs.GetFirst()) > 0 {
 			d.executions("OutputsMoved", c.MoveOutputs.Outputs, sheaf.NodeID(c.MoveOutputs.To), "from node "+c.MoveOutputs.From)
 		}
+	case *fsm.Command_ChangeCopies: // a second copy alone is no news
+		if x := c.ChangeCopies; a.Reply.Moved > 0 && x.Add != "" && x.Drop != "" && len(x.Outputs.GetFirst()) > 0 {
+			d.executions("OutputsMoved", x.Outputs, sheaf.NodeID(x.Add), "from node "+x.Drop)
+		}
 	case *fsm.Command_AdoptOutputs:
 		if r := d.after.Run(sheaf.RunID(c.AdoptOutputs.Run)); r != nil && a.Reply.Adopted > 0 {
 			event := runEvent(r, sheaf.TopicPartition, "PartitionsReused")

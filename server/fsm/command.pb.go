@@ -234,6 +234,7 @@ type Command struct {
 	//	*Command_SkipSlice
 	//	*Command_ForgetSlices
 	//	*Command_NoteStuck
+	//	*Command_ChangeCopies
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -706,6 +707,15 @@ func (x *Command) GetNoteStuck() *NoteStuck {
 	return nil
 }
 
+func (x *Command) GetChangeCopies() *ChangeCopies {
+	if x != nil {
+		if x, ok := x.Body.(*Command_ChangeCopies); ok {
+			return x.ChangeCopies
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -898,6 +908,10 @@ type Command_NoteStuck struct {
 	NoteStuck *NoteStuck `protobuf:"bytes,78,opt,name=note_stuck,json=noteStuck,proto3,oneof"`
 }
 
+type Command_ChangeCopies struct {
+	ChangeCopies *ChangeCopies `protobuf:"bytes,79,opt,name=change_copies,json=changeCopies,proto3,oneof"`
+}
+
 func (*Command_Bootstrap) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -991,6 +1005,8 @@ func (*Command_SkipSlice) isCommand_Body() {}
 func (*Command_ForgetSlices) isCommand_Body() {}
 
 func (*Command_NoteStuck) isCommand_Body() {}
+
+func (*Command_ChangeCopies) isCommand_Body() {}
 
 // WriteUpload records a step of an upload, or deletes those that are no longer used. It may have up to 1 MiB.
 type WriteUpload struct {
@@ -2944,8 +2960,11 @@ func (x *InvalidateOutput) GetNote() bool {
 }
 
 type SealResult struct {
-	state         protoimpl.MessageState  `protogen:"open.v1"`
-	Request       *wire.SealResultRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	state   protoimpl.MessageState  `protogen:"open.v1"`
+	Request *wire.SealResultRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	// Level 23: a second node that has synced the merged manifest in this session.
+	Copy          string `protobuf:"bytes,2,opt,name=copy,proto3" json:"copy,omitempty"`
+	CopySession   uint64 `protobuf:"varint,3,opt,name=copy_session,json=copySession,proto3" json:"copy_session,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2985,6 +3004,20 @@ func (x *SealResult) GetRequest() *wire.SealResultRequest {
 		return x.Request
 	}
 	return nil
+}
+
+func (x *SealResult) GetCopy() string {
+	if x != nil {
+		return x.Copy
+	}
+	return ""
+}
+
+func (x *SealResult) GetCopySession() uint64 {
+	if x != nil {
+		return x.CopySession
+	}
+	return 0
 }
 
 // SetImageDigest is a compare-and-set: the first digest wins.
@@ -3255,7 +3288,9 @@ type DeleteRun struct {
 	More  []string               `protobuf:"bytes,2,rep,name=more,proto3" json:"more,omitempty"` // further runs; skips unfinished and unknown ones
 	// Instead of run and more: finished runs past their retention that stay only for their own outputs. They release the outputs that
 	// they reused, so that the runs that produced those can be deleted. Needs level 4.
-	Release       []string `protobuf:"bytes,3,rep,name=release,proto3" json:"release,omitempty"`
+	Release []string `protobuf:"bytes,3,rep,name=release,proto3" json:"release,omitempty"`
+	// Instead of the others: runs of the same kind. They give up their merged manifests. Needs level 23.
+	Expire        []string `protobuf:"bytes,4,rep,name=expire,proto3" json:"expire,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3307,6 +3342,13 @@ func (x *DeleteRun) GetMore() []string {
 func (x *DeleteRun) GetRelease() []string {
 	if x != nil {
 		return x.Release
+	}
+	return nil
+}
+
+func (x *DeleteRun) GetExpire() []string {
+	if x != nil {
+		return x.Expire
 	}
 	return nil
 }
@@ -5251,6 +5293,117 @@ func (x *ForgetSlices) GetKeys() []string {
 	return nil
 }
 
+// ChangeCopies changes which nodes store attempts of a run, and ends the run if it has only waited for that. It skips attempts that are no
+// longer those of their rows. Needs level 23.
+type ChangeCopies struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Outputs      *wire.Executions       `protobuf:"bytes,1,opt,name=outputs,proto3" json:"outputs,omitempty"`
+	MergeAttempt uint32                 `protobuf:"varint,2,opt,name=merge_attempt,json=mergeAttempt,proto3" json:"merge_attempt,omitempty"` // if not 0, also the merged manifest of that attempt
+	// The node that has synced them in this session. If there are two holders, it replaces drop, or else one that is not ready.
+	Add            string `protobuf:"bytes,3,opt,name=add,proto3" json:"add,omitempty"`
+	AddSession     uint64 `protobuf:"varint,4,opt,name=add_session,json=addSession,proto3" json:"add_session,omitempty"`
+	Drop           string `protobuf:"bytes,5,opt,name=drop,proto3" json:"drop,omitempty"`                                            // no longer a holder, where another one is ready
+	IsMissing      bool   `protobuf:"varint,6,opt,name=is_missing,json=isMissing,proto3" json:"is_missing,omitempty"`                // drop has reported them missing, so the other holder need not be ready
+	Waive          string `protobuf:"bytes,7,opt,name=waive,proto3" json:"waive,omitempty"`                                          // why the run does not wait for copies
+	Generation     uint32 `protobuf:"varint,8,opt,name=generation,proto3" json:"generation,omitempty"`                               // to which waive applies
+	AreCheckpoints bool   `protobuf:"varint,9,opt,name=are_checkpoints,json=areCheckpoints,proto3" json:"are_checkpoints,omitempty"` // the outputs name checkpoints, which move from drop to add
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ChangeCopies) Reset() {
+	*x = ChangeCopies{}
+	mi := &file_command_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeCopies) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeCopies) ProtoMessage() {}
+
+func (x *ChangeCopies) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeCopies.ProtoReflect.Descriptor instead.
+func (*ChangeCopies) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *ChangeCopies) GetOutputs() *wire.Executions {
+	if x != nil {
+		return x.Outputs
+	}
+	return nil
+}
+
+func (x *ChangeCopies) GetMergeAttempt() uint32 {
+	if x != nil {
+		return x.MergeAttempt
+	}
+	return 0
+}
+
+func (x *ChangeCopies) GetAdd() string {
+	if x != nil {
+		return x.Add
+	}
+	return ""
+}
+
+func (x *ChangeCopies) GetAddSession() uint64 {
+	if x != nil {
+		return x.AddSession
+	}
+	return 0
+}
+
+func (x *ChangeCopies) GetDrop() string {
+	if x != nil {
+		return x.Drop
+	}
+	return ""
+}
+
+func (x *ChangeCopies) GetIsMissing() bool {
+	if x != nil {
+		return x.IsMissing
+	}
+	return false
+}
+
+func (x *ChangeCopies) GetWaive() string {
+	if x != nil {
+		return x.Waive
+	}
+	return ""
+}
+
+func (x *ChangeCopies) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *ChangeCopies) GetAreCheckpoints() bool {
+	if x != nil {
+		return x.AreCheckpoints
+	}
+	return false
+}
+
 // BeginPack creates the run of a pack, before a node stores anything of it.
 type WriteUpload_BeginPack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5264,7 +5417,7 @@ type WriteUpload_BeginPack struct {
 
 func (x *WriteUpload_BeginPack) Reset() {
 	*x = WriteUpload_BeginPack{}
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5276,7 +5429,7 @@ func (x *WriteUpload_BeginPack) String() string {
 func (*WriteUpload_BeginPack) ProtoMessage() {}
 
 func (x *WriteUpload_BeginPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5332,7 +5485,7 @@ type WriteUpload_CommitPack struct {
 
 func (x *WriteUpload_CommitPack) Reset() {
 	*x = WriteUpload_CommitPack{}
-	mi := &file_command_proto_msgTypes[61]
+	mi := &file_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5344,7 +5497,7 @@ func (x *WriteUpload_CommitPack) String() string {
 func (*WriteUpload_CommitPack) ProtoMessage() {}
 
 func (x *WriteUpload_CommitPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[61]
+	mi := &file_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5393,7 +5546,7 @@ type WriteUpload_Put struct {
 
 func (x *WriteUpload_Put) Reset() {
 	*x = WriteUpload_Put{}
-	mi := &file_command_proto_msgTypes[62]
+	mi := &file_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5558,7 @@ func (x *WriteUpload_Put) String() string {
 func (*WriteUpload_Put) ProtoMessage() {}
 
 func (x *WriteUpload_Put) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[62]
+	mi := &file_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5452,7 +5605,7 @@ type WriteUpload_Expire struct {
 
 func (x *WriteUpload_Expire) Reset() {
 	*x = WriteUpload_Expire{}
-	mi := &file_command_proto_msgTypes[63]
+	mi := &file_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5464,7 +5617,7 @@ func (x *WriteUpload_Expire) String() string {
 func (*WriteUpload_Expire) ProtoMessage() {}
 
 func (x *WriteUpload_Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[63]
+	mi := &file_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5497,7 +5650,7 @@ type WriteQuota_Amount struct {
 
 func (x *WriteQuota_Amount) Reset() {
 	*x = WriteQuota_Amount{}
-	mi := &file_command_proto_msgTypes[64]
+	mi := &file_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5509,7 +5662,7 @@ func (x *WriteQuota_Amount) String() string {
 func (*WriteQuota_Amount) ProtoMessage() {}
 
 func (x *WriteQuota_Amount) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[64]
+	mi := &file_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5550,7 +5703,7 @@ type ChangeNode_Drain struct {
 
 func (x *ChangeNode_Drain) Reset() {
 	*x = ChangeNode_Drain{}
-	mi := &file_command_proto_msgTypes[65]
+	mi := &file_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5562,7 +5715,7 @@ func (x *ChangeNode_Drain) String() string {
 func (*ChangeNode_Drain) ProtoMessage() {}
 
 func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[65]
+	mi := &file_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5595,7 +5748,7 @@ type ChangeNode_EndDrain struct {
 
 func (x *ChangeNode_EndDrain) Reset() {
 	*x = ChangeNode_EndDrain{}
-	mi := &file_command_proto_msgTypes[66]
+	mi := &file_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5607,7 +5760,7 @@ func (x *ChangeNode_EndDrain) String() string {
 func (*ChangeNode_EndDrain) ProtoMessage() {}
 
 func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[66]
+	mi := &file_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5640,7 +5793,7 @@ type ChangeNode_Purge struct {
 
 func (x *ChangeNode_Purge) Reset() {
 	*x = ChangeNode_Purge{}
-	mi := &file_command_proto_msgTypes[67]
+	mi := &file_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5652,7 +5805,7 @@ func (x *ChangeNode_Purge) String() string {
 func (*ChangeNode_Purge) ProtoMessage() {}
 
 func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[67]
+	mi := &file_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5686,7 +5839,7 @@ type ChangeNode_Tell struct {
 
 func (x *ChangeNode_Tell) Reset() {
 	*x = ChangeNode_Tell{}
-	mi := &file_command_proto_msgTypes[68]
+	mi := &file_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5698,7 +5851,7 @@ func (x *ChangeNode_Tell) String() string {
 func (*ChangeNode_Tell) ProtoMessage() {}
 
 func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[68]
+	mi := &file_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5742,7 +5895,7 @@ type AdoptOutputs_Source struct {
 
 func (x *AdoptOutputs_Source) Reset() {
 	*x = AdoptOutputs_Source{}
-	mi := &file_command_proto_msgTypes[69]
+	mi := &file_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5754,7 +5907,7 @@ func (x *AdoptOutputs_Source) String() string {
 func (*AdoptOutputs_Source) ProtoMessage() {}
 
 func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[69]
+	mi := &file_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5803,7 +5956,7 @@ var File_command_proto protoreflect.FileDescriptor
 const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fsheaf.fsm.v1\x1a\n" +
-	"wire.proto\"\x98\x18\n" +
+	"wire.proto\"\xdb\x18\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x127\n" +
 	"\tbootstrap\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.BootstrapH\x00R\tbootstrap\x12A\n" +
@@ -5864,7 +6017,8 @@ const file_command_proto_rawDesc = "" +
 	"skip_slice\x18L \x01(\v2\x17.sheaf.fsm.v1.SkipSliceH\x00R\tskipSlice\x12A\n" +
 	"\rforget_slices\x18M \x01(\v2\x1a.sheaf.fsm.v1.ForgetSlicesH\x00R\fforgetSlices\x128\n" +
 	"\n" +
-	"note_stuck\x18N \x01(\v2\x17.sheaf.fsm.v1.NoteStuckH\x00R\tnoteStuckB\x06\n" +
+	"note_stuck\x18N \x01(\v2\x17.sheaf.fsm.v1.NoteStuckH\x00R\tnoteStuck\x12A\n" +
+	"\rchange_copies\x18O \x01(\v2\x1a.sheaf.fsm.v1.ChangeCopiesH\x00R\fchangeCopiesB\x06\n" +
 	"\x04body\"\xd1\x04\n" +
 	"\vWriteUpload\x12D\n" +
 	"\n" +
@@ -6052,10 +6206,12 @@ const file_command_proto_rawDesc = "" +
 	"\x10InvalidateOutput\x123\n" +
 	"\aoutputs\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04note\x18\x03 \x01(\bR\x04note\"H\n" +
+	"\x04note\x18\x03 \x01(\bR\x04note\"\x7f\n" +
 	"\n" +
 	"SealResult\x12:\n" +
-	"\arequest\x18\x01 \x01(\v2 .sheaf.wire.v1.SealResultRequestR\arequest\"\x95\x01\n" +
+	"\arequest\x18\x01 \x01(\v2 .sheaf.wire.v1.SealResultRequestR\arequest\x12\x12\n" +
+	"\x04copy\x18\x02 \x01(\tR\x04copy\x12!\n" +
+	"\fcopy_session\x18\x03 \x01(\x04R\vcopySession\"\x95\x01\n" +
 	"\x0eSetImageDigest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12'\n" +
@@ -6073,11 +6229,12 @@ const file_command_proto_rawDesc = "" +
 	"\ainvalid\x18\x05 \x01(\bR\ainvalid\x12'\n" +
 	"\x04kind\x18\x06 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12$\n" +
 	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\"\r\n" +
-	"\vAdvanceTime\"K\n" +
+	"\vAdvanceTime\"c\n" +
 	"\tDeleteRun\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04more\x18\x02 \x03(\tR\x04more\x12\x18\n" +
-	"\arelease\x18\x03 \x03(\tR\arelease\"\x1e\n" +
+	"\arelease\x18\x03 \x03(\tR\arelease\x12\x16\n" +
+	"\x06expire\x18\x04 \x03(\tR\x06expire\"\x1e\n" +
 	"\bReapRuns\x12\x12\n" +
 	"\x04runs\x18\x01 \x03(\tR\x04runs\"\xc4\x01\n" +
 	"\tChangeRun\x12\x10\n" +
@@ -6257,7 +6414,21 @@ const file_command_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04keys\x18\x04 \x03(\tR\x04keysB'Z%github.com/sheaf-run/agent/server/fsmb\x06proto3"
+	"\x04keys\x18\x04 \x03(\tR\x04keys\"\xad\x02\n" +
+	"\fChangeCopies\x123\n" +
+	"\aoutputs\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12#\n" +
+	"\rmerge_attempt\x18\x02 \x01(\rR\fmergeAttempt\x12\x10\n" +
+	"\x03add\x18\x03 \x01(\tR\x03add\x12\x1f\n" +
+	"\vadd_session\x18\x04 \x01(\x04R\n" +
+	"addSession\x12\x12\n" +
+	"\x04drop\x18\x05 \x01(\tR\x04drop\x12\x1d\n" +
+	"\n" +
+	"is_missing\x18\x06 \x01(\bR\tisMissing\x12\x14\n" +
+	"\x05waive\x18\a \x01(\tR\x05waive\x12\x1e\n" +
+	"\n" +
+	"generation\x18\b \x01(\rR\n" +
+	"generation\x12'\n" +
+	"\x0fare_checkpoints\x18\t \x01(\bR\x0eareCheckpointsB'Z%github.com/sheaf-run/agent/server/fsmb\x06proto3"
 
 var (
 	file_command_proto_rawDescOnce sync.Once
@@ -6272,7 +6443,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_command_proto_goTypes = []any{
 	(WriteStanding_What)(0),        // 0: sheaf.fsm.v1.WriteStanding.What
 	(RetryRun_Which)(0),            // 1: sheaf.fsm.v1.RetryRun.Which
@@ -6337,23 +6508,24 @@ var file_command_proto_goTypes = []any{
 	(*BlockSlice)(nil),             // 60: sheaf.fsm.v1.BlockSlice
 	(*SkipSlice)(nil),              // 61: sheaf.fsm.v1.SkipSlice
 	(*ForgetSlices)(nil),           // 62: sheaf.fsm.v1.ForgetSlices
-	(*WriteUpload_BeginPack)(nil),  // 63: sheaf.fsm.v1.WriteUpload.BeginPack
-	(*WriteUpload_CommitPack)(nil), // 64: sheaf.fsm.v1.WriteUpload.CommitPack
-	(*WriteUpload_Put)(nil),        // 65: sheaf.fsm.v1.WriteUpload.Put
-	(*WriteUpload_Expire)(nil),     // 66: sheaf.fsm.v1.WriteUpload.Expire
-	(*WriteQuota_Amount)(nil),      // 67: sheaf.fsm.v1.WriteQuota.Amount
-	(*ChangeNode_Drain)(nil),       // 68: sheaf.fsm.v1.ChangeNode.Drain
-	(*ChangeNode_EndDrain)(nil),    // 69: sheaf.fsm.v1.ChangeNode.EndDrain
-	(*ChangeNode_Purge)(nil),       // 70: sheaf.fsm.v1.ChangeNode.Purge
-	(*ChangeNode_Tell)(nil),        // 71: sheaf.fsm.v1.ChangeNode.Tell
-	(*AdoptOutputs_Source)(nil),    // 72: sheaf.fsm.v1.AdoptOutputs.Source
-	(*wire.ManifestChunk)(nil),     // 73: sheaf.wire.v1.ManifestChunk
-	(*wire.ManifestSeal)(nil),      // 74: sheaf.wire.v1.ManifestSeal
-	(wire.Kind)(0),                 // 75: sheaf.wire.v1.Kind
-	(*wire.Results)(nil),           // 76: sheaf.wire.v1.Results
-	(*wire.Executions)(nil),        // 77: sheaf.wire.v1.Executions
-	(*wire.SealResultRequest)(nil), // 78: sheaf.wire.v1.SealResultRequest
-	(*wire.AccessChanges)(nil),     // 79: sheaf.wire.v1.AccessChanges
+	(*ChangeCopies)(nil),           // 63: sheaf.fsm.v1.ChangeCopies
+	(*WriteUpload_BeginPack)(nil),  // 64: sheaf.fsm.v1.WriteUpload.BeginPack
+	(*WriteUpload_CommitPack)(nil), // 65: sheaf.fsm.v1.WriteUpload.CommitPack
+	(*WriteUpload_Put)(nil),        // 66: sheaf.fsm.v1.WriteUpload.Put
+	(*WriteUpload_Expire)(nil),     // 67: sheaf.fsm.v1.WriteUpload.Expire
+	(*WriteQuota_Amount)(nil),      // 68: sheaf.fsm.v1.WriteQuota.Amount
+	(*ChangeNode_Drain)(nil),       // 69: sheaf.fsm.v1.ChangeNode.Drain
+	(*ChangeNode_EndDrain)(nil),    // 70: sheaf.fsm.v1.ChangeNode.EndDrain
+	(*ChangeNode_Purge)(nil),       // 71: sheaf.fsm.v1.ChangeNode.Purge
+	(*ChangeNode_Tell)(nil),        // 72: sheaf.fsm.v1.ChangeNode.Tell
+	(*AdoptOutputs_Source)(nil),    // 73: sheaf.fsm.v1.AdoptOutputs.Source
+	(*wire.ManifestChunk)(nil),     // 74: sheaf.wire.v1.ManifestChunk
+	(*wire.ManifestSeal)(nil),      // 75: sheaf.wire.v1.ManifestSeal
+	(wire.Kind)(0),                 // 76: sheaf.wire.v1.Kind
+	(*wire.Results)(nil),           // 77: sheaf.wire.v1.Results
+	(*wire.Executions)(nil),        // 78: sheaf.wire.v1.Executions
+	(*wire.SealResultRequest)(nil), // 79: sheaf.wire.v1.SealResultRequest
+	(*wire.AccessChanges)(nil),     // 80: sheaf.wire.v1.AccessChanges
 }
 var file_command_proto_depIdxs = []int32{
 	11, // 0: sheaf.fsm.v1.Command.bootstrap:type_name -> sheaf.fsm.v1.Bootstrap
@@ -6403,58 +6575,60 @@ var file_command_proto_depIdxs = []int32{
 	61, // 44: sheaf.fsm.v1.Command.skip_slice:type_name -> sheaf.fsm.v1.SkipSlice
 	62, // 45: sheaf.fsm.v1.Command.forget_slices:type_name -> sheaf.fsm.v1.ForgetSlices
 	32, // 46: sheaf.fsm.v1.Command.note_stuck:type_name -> sheaf.fsm.v1.NoteStuck
-	63, // 47: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
-	64, // 48: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
-	65, // 49: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
-	66, // 50: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
-	0,  // 51: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
-	8,  // 52: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
-	58, // 53: sheaf.fsm.v1.StartStanding.slice:type_name -> sheaf.fsm.v1.SliceRecord
-	7,  // 54: sheaf.fsm.v1.StartStanding.missed:type_name -> sheaf.fsm.v1.MissedSlice
-	58, // 55: sheaf.fsm.v1.MissedSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
-	10, // 56: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
-	15, // 57: sheaf.fsm.v1.WriteMember.cluster_token:type_name -> sheaf.fsm.v1.WriteClusterToken
-	20, // 58: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
-	73, // 59: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	74, // 60: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	24, // 61: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
-	75, // 62: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
-	76, // 63: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
-	77, // 64: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
-	77, // 65: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
-	1,  // 66: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
-	77, // 67: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
-	78, // 68: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
-	75, // 69: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
-	75, // 70: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
-	2,  // 71: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
-	41, // 72: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
-	16, // 73: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
-	40, // 74: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
-	67, // 75: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	67, // 76: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	68, // 77: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
-	69, // 78: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
-	70, // 79: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
-	71, // 80: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
-	77, // 81: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
-	45, // 82: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
-	46, // 83: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
-	72, // 84: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
-	79, // 85: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
-	77, // 86: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
-	77, // 87: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
-	73, // 88: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	74, // 89: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	75, // 90: sheaf.fsm.v1.RejectTask.kind:type_name -> sheaf.wire.v1.Kind
-	58, // 91: sheaf.fsm.v1.UpdateSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
-	58, // 92: sheaf.fsm.v1.BlockSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
-	58, // 93: sheaf.fsm.v1.SkipSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
-	94, // [94:94] is the sub-list for method output_type
-	94, // [94:94] is the sub-list for method input_type
-	94, // [94:94] is the sub-list for extension type_name
-	94, // [94:94] is the sub-list for extension extendee
-	0,  // [0:94] is the sub-list for field type_name
+	63, // 47: sheaf.fsm.v1.Command.change_copies:type_name -> sheaf.fsm.v1.ChangeCopies
+	64, // 48: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
+	65, // 49: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
+	66, // 50: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
+	67, // 51: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
+	0,  // 52: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
+	8,  // 53: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
+	58, // 54: sheaf.fsm.v1.StartStanding.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	7,  // 55: sheaf.fsm.v1.StartStanding.missed:type_name -> sheaf.fsm.v1.MissedSlice
+	58, // 56: sheaf.fsm.v1.MissedSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	10, // 57: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
+	15, // 58: sheaf.fsm.v1.WriteMember.cluster_token:type_name -> sheaf.fsm.v1.WriteClusterToken
+	20, // 59: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
+	74, // 60: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	75, // 61: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	24, // 62: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
+	76, // 63: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
+	77, // 64: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
+	78, // 65: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
+	78, // 66: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
+	1,  // 67: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
+	78, // 68: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
+	79, // 69: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
+	76, // 70: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
+	76, // 71: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
+	2,  // 72: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
+	41, // 73: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	16, // 74: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
+	40, // 75: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
+	68, // 76: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	68, // 77: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	69, // 78: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
+	70, // 79: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
+	71, // 80: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
+	72, // 81: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
+	78, // 82: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
+	45, // 83: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
+	46, // 84: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
+	73, // 85: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
+	80, // 86: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
+	78, // 87: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
+	78, // 88: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
+	74, // 89: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	75, // 90: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	76, // 91: sheaf.fsm.v1.RejectTask.kind:type_name -> sheaf.wire.v1.Kind
+	58, // 92: sheaf.fsm.v1.UpdateSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	58, // 93: sheaf.fsm.v1.BlockSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	58, // 94: sheaf.fsm.v1.SkipSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	78, // 95: sheaf.fsm.v1.ChangeCopies.outputs:type_name -> sheaf.wire.v1.Executions
+	96, // [96:96] is the sub-list for method output_type
+	96, // [96:96] is the sub-list for method input_type
+	96, // [96:96] is the sub-list for extension type_name
+	96, // [96:96] is the sub-list for extension extendee
+	0,  // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -6510,6 +6684,7 @@ func file_command_proto_init() {
 		(*Command_SkipSlice)(nil),
 		(*Command_ForgetSlices)(nil),
 		(*Command_NoteStuck)(nil),
+		(*Command_ChangeCopies)(nil),
 	}
 	file_command_proto_msgTypes[1].OneofWrappers = []any{
 		(*WriteUpload_BeginPack_)(nil),
@@ -6530,7 +6705,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   70,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -81,7 +81,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	t := r.Table()
 	row := t.Row(p)
 	if row.State == sheaf.PartitionSucceeded && row.Attempt == attempt {
-		return b.committedVerdict(row.Node)
+		return b.committedVerdict(row.Holders())
 	}
 	outcome := sheaf.Outcome(b.Outcome[i])
 	if r.Stopping() {
@@ -149,6 +149,9 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	row.CPUMs, row.PeakKiB = b.CpuMs[i], b.PeakMemoryKib[i]
 	row.Output = b.digest(i)
 	t.Set(p, row)
+	if PlantedFault == faultStaleCopy && row.Generation > 0 {
+		t.SetHolders(p, table.Holders{Node: row.Node, Copy: row.Node%2 + 1})
+	}
 	return wire.Verdict_VERDICT_COMMITTED
 }
 
@@ -183,7 +186,11 @@ func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 	outcome := sheaf.Outcome(b.Outcome[i])
 	switch {
 	case e.Done && e.Attempt == attempt:
-		return b.committedVerdict(e.Node)
+		holders := table.Holders{Node: e.Node}
+		if kind == wire.Kind_KIND_REDUCE {
+			holders.Copy = r.Reduce.Copy
+		}
+		return b.committedVerdict(holders)
 	case r.Status == sheaf.RunCancelled || kind == wire.Kind_KIND_REDUCE && r.Stopping():
 		return wire.Verdict_VERDICT_CANCELLED
 	case !e.Active && e.Attempt == attempt && outcome == sheaf.OutcomeFailed:

@@ -3,6 +3,7 @@ package fsm
 import (
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -57,7 +58,7 @@ func (s *step) endDrain(n *state.Node, c *ChangeNode_EndDrain) error {
 		return nil
 	case n.Drain == nil || n.Drain.Done != nil:
 		return nil
-	case s.hasExecutions(n.Number) || s.outputsOn(n.Number) > 0:
+	case s.hasExecutions(n.Number) || s.holdsOutputs(n.Number):
 		return sheaf.Conflict.Errorf("node %s is not empty yet", n.ID)
 	}
 	d := *n.Drain
@@ -68,13 +69,14 @@ func (s *step) endDrain(n *state.Node, c *ChangeNode_EndDrain) error {
 	return nil
 }
 
-// outputsOn returns the number of committed outputs and merged results on a node.
-func (s *step) outputsOn(node uint32) int {
-	n := 0
+// holdsOutputs reports whether a node is a holder of committed outputs or merged results.
+func (s *step) holdsOutputs(node uint32) bool {
 	for r := range s.Runs() {
-		n += r.OutputsOn(node)
+		if r.IsHeldOn(node) {
+			return true
+		}
 	}
-	return n
+	return false
 }
 
 // purge forgets a node. Rows still refer to its number, which reads as a node that is permanently down.
@@ -83,7 +85,7 @@ func (s *step) purge(n *state.Node, c *ChangeNode_Purge) error {
 		return sheaf.Conflict.Errorf("node %s is %s", n.ID, n.Status).
 			WithHint("only a node that is down can be forgotten: drain it, stop its agent, and wait until it is down")
 	}
-	if left := s.outputsOn(n.Number); left > 0 && !c.Force {
+	if left := s.OnlyCopies(n); left > 0 && !c.Force {
 		return sheaf.Conflict.Errorf("%d outputs lie only on node %s", left, n.ID).
 			WithHint("start its agent and drain it, or give them up with -force")
 	}
@@ -92,7 +94,7 @@ func (s *step) purge(n *state.Node, c *ChangeNode_Purge) error {
 }
 
 // moveOutputs records that outputs are now stored on another node, which has copied them. It skips outputs that have changed since they
-// were copied.
+// were copied. From [level.Copies] on, the leader logs ChangeCopies instead.
 func (s *step) moveOutputs(c *MoveOutputs) error {
 	o := c.Outputs
 	if o == nil || len(o.First) != len(o.Count) || len(o.First) != len(o.Attempt) {
@@ -100,6 +102,8 @@ func (s *step) moveOutputs(c *MoveOutputs) error {
 	}
 	from, to := s.Node(sheaf.NodeID(c.From)), s.Node(sheaf.NodeID(c.To))
 	switch {
+	case s.Level() >= level.Copies:
+		return sheaf.Conflict.New("the level of the log has risen")
 	case from == nil:
 		return sheaf.NotFound.Errorf("there is no node %s", c.From)
 	case to == nil || to.Status != sheaf.NodeReady:

@@ -74,6 +74,8 @@ func (c *SealResult) effects(e *Effects)     { e.addRun(c.Request.GetRun()) }
 func (c *WriteNamespace) effects(e *Effects) { e.DeletesAnyRun = c.Delete }
 func (c *SetOperator) effects(e *Effects)    { e.Nodes = c.Quota != nil }
 func (c *WriteStanding) effects(e *Effects)  { e.Standing = c }
+func (c *WriteMember) effects(e *Effects)    { e.Nodes = c.Remove }
+func (c *ChangeCopies) effects(e *Effects)   { e.addRun(c.Outputs.GetRun()) }
 func (*RaiseLevel) effects(e *Effects)       { e.Level = true }
 
 func (*NodeOutOfMemory) effects(e *Effects) { e.Nodes, e.EndsAnyRun, e.Kills = true, true, true }

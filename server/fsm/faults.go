@@ -8,4 +8,5 @@ const (
 	faultLostRelease = "lostrelease" // executions that a client has confirmed to have dropped stay assigned to it
 	faultNoPush      = "nopush"      // a transient client commits its result before a holder has it
 	faultStaleQuota  = "stalequota"  // the placements of one plan do not count against each other's quota
+	faultStaleCopy   = "stalecopy"   // an output that is made again counts the copy of the earlier one
 )

@@ -155,7 +155,7 @@ type Reply struct {
 	Partitions int             // RetryRun, InvalidateOutput: number of partitions that run again
 	Adopted    int             // AdoptOutputs: number of partitions reused
 	Digest     string          // SetImageDigest: the pinned digest
-	Moved      int             // MoveOutputs: number of outputs that moved
+	Moved      int             // MoveOutputs, ChangeCopies: number of outputs whose holders have changed
 	Lost       int             // InvalidateOutput with note: number of outputs newly known to be lost
 }
 

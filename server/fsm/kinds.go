@@ -67,7 +67,7 @@ var kinds = [...]kind{
 	newKind(52, (*step).confirmNotices, noEffects),
 	newKind(70, (*step).writeJoinToken, noEffects),
 	newKind(53, (*step).writeUpload, (*WriteUpload).effects),
-	newKind(71, (*step).writeMember, noEffects),
+	newKind(71, (*step).writeMember, (*WriteMember).effects),
 	newKind(72, (*step).nodeOutOfMemory, (*NodeOutOfMemory).effects),
 	newKind(73, (*step).rejectTask, changesRunAndKills),
 	newKind(74, (*step).updateSlice, changesSlices),
@@ -75,6 +75,7 @@ var kinds = [...]kind{
 	newKind(76, (*step).skipSlice, changesSlices),
 	newKind(77, (*step).forgetSlices, changesSlices),
 	newKind(78, (*step).noteStuck, noEffects),
+	newKind(79, (*step).changeCopies, (*ChangeCopies).effects),
 }
 
 // newKind returns the row for commands with a body of type T.
@@ -103,6 +104,7 @@ func (*ApplyPlan) isBody()          {}
 func (*BlockSlice) isBody()         {}
 func (*Bootstrap) isBody()          {}
 func (*CancelRun) isBody()          {}
+func (*ChangeCopies) isBody()       {}
 func (*ChangeNode) isBody()         {}
 func (*ChangeRun) isBody()          {}
 func (*ChangeShare) isBody()        {}

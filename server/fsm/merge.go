@@ -50,10 +50,19 @@ func (s *step) sealResult(c *SealResult) error {
 		s.reply.Verdict = wire.Verdict_VERDICT_RESEND
 		return nil
 	}
+	second := s.Node(sheaf.NodeID(c.Copy))
+	if !isHolderIn(second, c.CopySession) || second == n {
+		second = nil
+	}
+	if !MaySeal(s.Protection(), r.Run) || second == nil && r.WouldSucceed() && s.NeedsCopies(r.Run) {
+		s.reply.Verdict = wire.Verdict_VERDICT_RESEND
+		return nil
+	}
 	row := r.Change()
 	kept := r.Result.Carryover()
 	row.Result = state.Result{
-		Sealed: true, Attempt: k.MergeAttempt, Node: n.Number, Digest: table.Digest(k.Digest), Files: k.Files, Bytes: k.Bytes,
+		Sealed: true, Attempt: k.MergeAttempt, Node: n.Number, Copy: number(second),
+		Digest: table.Digest(k.Digest), Files: k.Files, Bytes: k.Bytes,
 		Published: kept.Published, Car: kept.Car, Superseded: kept.Superseded,
 	}
 	chargeResult(r)

@@ -58,7 +58,8 @@ func (s *step) registerNode(c *RegisterNode) error {
 		return sheaf.Conflict.Errorf("another node is called %s: %s at %s", n.Name, other.ID, other.Address).WithField("name").
 			WithHint("give this node another name, or stop the other one and wait until it is down")
 	}
-	if old := s.Node(n.ID); old != nil {
+	old := s.Node(n.ID)
+	if old != nil {
 		if (old.Transient == nil) != (n.Transient == nil) {
 			return sheaf.Conflict.Errorf("node %s cannot change between lasting and transient", n.ID).WithField("node")
 		}
@@ -75,6 +76,9 @@ func (s *step) registerNode(c *RegisterNode) error {
 		s.retireLateNode(n)
 	}
 	s.PutNode(n)
+	if old != nil && old.Status == sheaf.NodeDown {
+		s.swapHolders(n)
+	}
 	if n.Remote != "" {
 		s.clearSilence(n)
 	}
@@ -138,6 +142,7 @@ func (s *step) nodeLost(c *NodeLost) error {
 	n := *old
 	n.Status, n.Joined, n.LostMs = sheaf.NodeDown, false, s.TimeMs()
 	s.PutNode(&n)
+	s.swapHolders(&n)
 	var ending attemptEnd = endFree{}
 	reason := "node " + string(n.ID) + " was lost"
 	if c.Left && n.Transient != nil {
@@ -202,7 +207,7 @@ func (s *step) advanceTime(*AdvanceTime) error {
 		}
 		if r.WaitsForRows() {
 			s.stop(s.Run(id), state.StopSplit, rowsMissing(r))
-		} else {
+		} else if !s.waiveAtTimeout(s.Run(id)) {
 			s.stop(s.Run(id), state.StopTimeout, "the run took longer than its timeout of "+r.Job.Timeout.String())
 		}
 	}

@@ -32,6 +32,7 @@ func (s *step) place(p *Placement) PlacementResult {
 		return PlacementResult{Rejected: want, Reason: reason}
 	}
 	var placed PlacementResult
+	before := r.Counts()
 	switch {
 	case p.Kind == wire.Kind_KIND_SPLIT:
 		placed = s.placeSplit(r, n)
@@ -46,7 +47,7 @@ func (s *step) place(p *Placement) PlacementResult {
 	}
 	if placed.Executions != nil {
 		s.markStarted(r)
-		s.noteSharedFiles(r, n, p.Kind)
+		s.noteSharedFiles(r, n, p.Kind, before.Assigned+before.Succeeded == 0)
 	}
 	return placed
 }

@@ -11,6 +11,8 @@ import (
 // support that level would halt at the entry. It returns [level.First] for a command that all servers can apply.
 func (c *Command) RequiredLevel() (required uint32, feature string) {
 	switch {
+	case c.GetChangeCopies() != nil, c.GetSealResult().GetCopy() != "", len(c.GetDeleteRun().GetExpire()) > 0:
+		return level.Copies, "second copies"
 	case c.GetNoteStuck() != nil:
 		return level.Defaults, "alerts about waiting runs"
 	case len(c.GetStartStanding().GetMissed()) > 0:

@@ -261,7 +261,7 @@ func (s *step) nextGeneration(r *state.RunTxn) *state.Run {
 	s.recordFailedGeneration(row)
 	row.Generation++
 	row.Stop, row.Error, row.EndedMs, row.DeadlineMs = state.StopNone, "", 0, 0
-	row.Prepare, row.Lost, row.Conflict = nil, nil, nil
+	row.Prepare, row.Lost, row.Conflict, row.OneCopy = nil, nil, nil, ""
 	row.Result = row.Result.Carryover()
 	row.Result.Superseded = row.Result.Published && s.Level() >= level.Recovery
 	row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Reset()

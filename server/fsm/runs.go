@@ -128,6 +128,10 @@ func (s *step) deleteRun(c *DeleteRun) error {
 		s.releaseProducers(c.Release)
 		return nil
 	}
+	if len(c.Expire) > 0 && s.Level() >= level.Copies {
+		s.expireResults(c.Expire)
+		return nil
+	}
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil && s.Tombstone(sheaf.RunID(c.Run)) != nil:
@@ -301,7 +305,7 @@ func (s *step) conclude(r *state.RunTxn) {
 		s.finish(r, sheaf.RunFailed, r.FailureSummary(r.Counts(), true))
 	case r.Reduce.Error != "":
 		s.finish(r, sheaf.RunFailed, r.Reduce.Error)
-	default:
+	case !s.awaitCopies(r):
 		s.finish(r, sheaf.RunSucceeded, "")
 	}
 }
@@ -309,6 +313,7 @@ func (s *step) conclude(r *state.RunTxn) {
 // finish makes a run terminal.
 func (s *step) finish(r *state.RunTxn, status sheaf.RunStatus, reason string) {
 	row := r.Change()
+	row.Merge.Done = row.Merge.Done && row.Result.Sealed // see IsCopying
 	row.Status, row.Error, row.EndedMs, row.DeadlineMs = status, reason, s.TimeMs(), 0
 	row.Result.Publishing = false
 	row.Split.Drop()

@@ -34,14 +34,20 @@ func transientError(r *state.RunTxn, n *state.Node, kind wire.Kind) string {
 	return ""
 }
 
-// noteSharedFiles records whether the files of a run are shared, at a placement on the node whose view of them the run follows.
-func (s *step) noteSharedFiles(r *state.RunTxn, n *state.Node, kind wire.Kind) {
+// noteSharedFiles records whether the files of a run are shared, at a placement on the node whose view of them the run follows. isFirst
+// means that the run had neither assigned nor committed partitions.
+func (s *step) noteSharedFiles(r *state.RunTxn, n *state.Node, kind wire.Kind, isFirst bool) {
+	pins := kind == wire.Kind_KIND_PARTITION && !r.Job.Splits() && isFirst && s.Level() >= level.Copies
 	lists := kind == wire.Kind_KIND_SPLIT || kind == wire.Kind_KIND_PARTITION && !r.Job.Splits() && n.Transient != nil && !r.SharedFiles
-	if !lists || n.Remote != "" || s.Level() < level.Pools {
+	if !lists && !pins || n.Remote != "" || s.Level() < level.Pools {
 		return
 	}
 	if inputs := match.Inputs(r.Job); slices.ContainsFunc(inputs, func(x match.Input) bool { return x.Scheme == "file" }) {
-		r.Change().SharedFiles = !match.ReadsPrivateFiles(&n.Node, inputs)
+		row := r.Change()
+		row.SharedFiles = !match.ReadsPrivateFiles(&n.Node, inputs)
+		if pins {
+			row.Pin = n.Number
+		}
 	}
 }
 
@@ -72,9 +78,9 @@ func (b *batch) needsPush(i int) bool {
 		outcome == sheaf.OutcomeFailed && exitAction(b.r.Job, b.failure(i)) == sheaf.ActionIgnore
 }
 
-// committedVerdict returns the verdict on a repeated result whose output is committed on a node. A pushed copy elsewhere is not needed.
-func (b *batch) committedVerdict(node uint32) wire.Verdict {
-	if b.Executor != "" && (b.holder == nil || b.holder.Number != node) {
+// committedVerdict returns the verdict on a repeated result whose output is committed. A pushed copy on a third node is not needed.
+func (b *batch) committedVerdict(holders table.Holders) wire.Verdict {
+	if b.Executor != "" && !holders.Has(number(b.holder)) {
 		return wire.Verdict_VERDICT_SUPERSEDED
 	}
 	return wire.Verdict_VERDICT_ALREADY

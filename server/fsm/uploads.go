@@ -15,8 +15,12 @@ import (
 // uploadURL finds the uploads in a standing job, including those that are defaults of parameters.
 var uploadURL = regexp.MustCompile(`upload://[\w.-]+/[0-9a-f]{64}`)
 
+// StandingUploads returns the URLs of the uploads in an encoded standing job.
+func StandingUploads(jobJSON []byte) []string { return uploadURL.FindAllString(string(jobJSON), -1) }
+
 func (c *WriteUpload) effects(e *Effects) {
 	e.addRun(c.GetBeginPack().GetRun())
+	e.addRun(c.GetCommitPack().GetRun())
 	e.DeletesAnyRun = c.GetExpire() != nil
 }
 
@@ -113,8 +117,8 @@ func (s *step) expireUploads(beforeMs int64) error {
 		}
 	}
 	for _, x := range s.AllStanding() {
-		for _, url := range uploadURL.FindAll(x.JobJSON, -1) {
-			referenced[string(url)] = true
+		for _, url := range StandingUploads(x.JobJSON) {
+			referenced[url] = true
 		}
 	}
 	type packKey struct{ namespace, name string }

@@ -61,6 +61,8 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, old *state.Snapshot, m
 	}
 	if e.Nodes {
 		t.nodesChanged()
+	} else if e.Level {
+		t.Copier.NodesChanged()
 	}
 	if reply.Sealed && e.RunIfSealed != "" {
 		t.runChanged(e.RunIfSealed)
@@ -99,6 +101,7 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, old *state.Snapshot, m
 
 // runChanged triggers the work that the current state of a run requires.
 func (t *Term) runChanged(id sheaf.RunID) {
+	t.Copier.RunChanged(id)
 	if r := t.Snapshot().Run(id); r != nil {
 		t.reconcileRun(r)
 		return
@@ -115,6 +118,7 @@ func (t *Term) nodesChanged() {
 		t.reconcileRun(r)
 	}
 	t.Recovery.Wake()
+	t.Copier.NodesChanged()
 	if t.Links != nil {
 		t.Links.NodesChanged()
 	}
@@ -168,7 +172,7 @@ func (t *Term) outputsInvalidated(id sheaf.RunID) {
 	for consumer := range snap.LiveRuns() {
 		if slices.Contains(consumer.Reuse.Producers, id) {
 			t.Conflicts.Reset(consumer)
-			t.reconcileRun(consumer)
+			t.runChanged(consumer.ID)
 		}
 	}
 }

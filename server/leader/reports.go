@@ -34,6 +34,7 @@ func (t *Term) Ended(r *wire.Results, a *wire.Answers) {
 // Heartbeat implements rpc.Observer. A change of a node's capacity triggers evaluations.
 func (t *Term) Heartbeat(node sheaf.NodeID, p *wire.Pulse) {
 	changed, grown := t.Tracker.Heartbeat(node, p, time.Now())
+	t.Copier.Heard(node)
 	if p.Reached {
 		t.Prober.Reached(node)
 	}
@@ -89,17 +90,17 @@ func (t *Term) Connected(node sheaf.NodeID, connected bool) {
 			t.nodesChanged()
 		}
 		t.retractor.CheckAll()
+		t.Copier.NodesChanged()
 	} else {
+		t.Copier.Disconnected(node)
 		t.retention.Disconnected(node)
 		t.Liveness.Disconnected(node)
 	}
-	if t.Drainer.Active() {
-		t.Drainer.Wake()
-	}
+	t.wakeDrainer()
 }
 
 // Fetched implements rpc.Observer.
-func (t *Term) Fetched(node sheaf.NodeID, f *wire.Fetched) { t.Drainer.Fetched(node, f) }
+func (t *Term) Fetched(node sheaf.NodeID, f *wire.Fetched) { t.Copier.Fetched(node, f) }
 
 // OutputsMissing implements rpc.Observer.
 func (t *Term) OutputsMissing(node sheaf.NodeID, l *wire.Lacking) { t.Recovery.ReportMissing(node, l) }
@@ -110,6 +111,7 @@ func (t *Term) Deleted(node sheaf.NodeID, runs []string) { t.retention.AckDeleti
 // DiskPressure implements rpc.Observer.
 func (t *Term) DiskPressure(node sheaf.NodeID, c *wire.Crowded) {
 	t.retention.ReportDiskPressure(node, c)
+	t.Copier.Crowded(node, c)
 }
 
 // Locality implements rpc.Observer.

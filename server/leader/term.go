@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader/broker"
 	"github.com/sheaf-run/agent/server/leader/conflict"
+	"github.com/sheaf-run/agent/server/leader/copier"
 	"github.com/sheaf-run/agent/server/leader/drain"
 	"github.com/sheaf-run/agent/server/leader/liveness"
 	"github.com/sheaf-run/agent/server/leader/nodehealth"
@@ -66,7 +67,8 @@ type Config struct {
 	// Lease is how long a node may continue working after the leader last heard from it. Grace is added before the node is declared
 	// lost.
 	Lease, Grace time.Duration
-	// OutputsGrace is how long a node may be down before outputs that only it stores are recomputed, if something needs them.
+	// OutputsGrace is how long a node may be down before its copies are made again, and outputs that only it stores are
+	// recomputed if something needs them.
 	OutputsGrace time.Duration
 	// Post delivers a notification to its receiver. Its error is shown to users.
 	Post func(ctx context.Context, n *state.Notification) error
@@ -77,6 +79,8 @@ type Config struct {
 	CheckPeerLevels func(context.Context) error
 	// LevelError returns the error for a feature that requires a higher level than the log has.
 	LevelError func(feature string, required uint32) error
+	// OnCopied is called with the bytes that clients have copied for a purpose. It may be nil.
+	OnCopied func(purpose string, bytes uint64)
 	// PeerClocks is for [clock.SkewDetector].
 	PeerClocks func(context.Context) (offsets []time.Duration, servers int)
 	// Restored is set if an operator restored a snapshot just before this term.
@@ -93,6 +97,7 @@ type Term struct {
 	Health    *nodehealth.Monitor
 	Liveness  *liveness.Monitor
 	Prober    *reachability.Prober
+	Copier    *copier.Copier
 	Drainer   *drain.Drainer
 	Recovery  *recovery.Controller
 	Conflicts *conflict.Detector
@@ -139,6 +144,9 @@ func New(c Config) *Term {
 		Term: c.Number, Lease: c.Lease, Log: t, Snapshot: env.Snapshot, Verify: c.Log.VerifyLeader, Barrier: c.Log.Barrier,
 		Renew: t.renew, NowMs: env.Clock.NowMs, Observer: t, Unstarted: t.Tracker.Unstarted, Logger: c.Logger, Restored: c.Restored,
 		Holders: func(snap *state.Snapshot) []*state.Node { return t.Evaluator.Holders(snap) }, Rejections: t.rejections,
+		AwaitSeal: func(ctx context.Context, req *wire.SealResultRequest) *fsm.SealResult {
+			return t.Copier.AwaitSeal(ctx, req)
+		},
 		CheckListing: func(ctx context.Context, r *state.Run) error {
 			return placement.CompareUnshared(ctx, env.Snapshot(), r, c.Node)
 		},
@@ -156,13 +164,18 @@ func New(c Config) *Term {
 	t.Evaluator = &placement.Evaluator{
 		Env: env, Broker: t.Broker, Planner: plans, Tracker: t.Tracker, Health: t.Health, Regions: t.Regions, Lister: t.Lister,
 		Suspected: t.Liveness.Suspected, Prober: t.Prober, OutputsGrace: c.OutputsGrace, Federation: federation,
+		WantDisk: t.Hub.WantDisk,
 	}
 	t.reclaimer = placement.NewReclaimer(t.Evaluator, t.Hub)
 	t.retractor = placement.NewRetractor(env, t.Hub, t.Regions)
 	t.Evaluator.Limiter, t.Evaluator.Preemptor = placement.NewLimiter(t.Evaluator, t.retractor), placement.NewPreemptor(t.Evaluator, t.Hub)
 	t.balancer = placement.NewBalancer(t.Evaluator, t.Hub)
 	t.tails = tail.New(env, t.Hub, t.Tracker, t.Evaluator, plans)
-	t.Drainer = drain.New(env, t.Hub, t.Evaluator.CannotServe)
+	t.Copier = copier.New(env, copier.Config{
+		Hub: t.Hub, Condition: t.conditionAsTarget, Needed: standing.NeededRuns, Node: c.Node, Barrier: c.Log.Barrier, Grace: c.OutputsGrace,
+		OnMissing: t.OutputsMissing, OnPlanned: t.wakeDrainer, OnCopied: c.OnCopied,
+	})
+	t.Drainer = drain.New(env, t.Hub, t.Copier)
 	t.Conflicts = conflict.NewDetector(env, c.Node)
 	t.adopter = reuse.NewAdopter(env, c.Store, c.ReuseNodes, t.Lister.Probe)
 	t.Skew = &clock.SkewDetector{Peers: c.PeerClocks, Logger: env.Logger}
@@ -182,12 +195,31 @@ func New(c Config) *Term {
 		t.Hub, plans, t.Liveness, t.Health, t.Regions, t.Evaluator, t.retractor, t.tails, t.Drainer, t.Conflicts, t.retention, t.adopter,
 		&standing.Pruner{Loop: control.NewLoop(env)},
 		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor, t.balancer, t.Prober,
-		notify.NewDispatcher(env, c.Post), tokenReaper{env}, grantReaper{env},
+		notify.NewDispatcher(env, c.Post), tokenReaper{env}, grantReaper{env}, t.Copier,
 		&nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},
 		&placement.StuckWatcher{Loop: control.NewLoop(env), Evaluator: t.Evaluator},
 		&rejection.Watcher{Loop: control.NewLoop(env), Judge: t.rejections},
 	)
 	return t
+}
+
+// conditionAsTarget implements [copier.Cluster.Condition].
+func (t *Term) conditionAsTarget(n *state.Node) (isUsable bool, problem string) {
+	switch {
+	case !t.Hub.Connected(n.ID):
+		return false, ""
+	case t.Prober.Status(&n.Node).Problem != "":
+		return false, "cannot be reached"
+	case t.Tracker.Rejection(n.ID) != "":
+		return false, "takes no work: " + t.Tracker.Rejection(n.ID)
+	}
+	return !t.Liveness.Suspected(n.ID), ""
+}
+
+func (t *Term) wakeDrainer() {
+	if t.Drainer.Active() {
+		t.Drainer.Wake()
+	}
 }
 
 // startClock continues cluster time where the log left off.

@@ -3,12 +3,8 @@ package rpc
 import (
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
-	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// expectedPerMessage is the number of outputs in one message, about 90 KiB with their digests.
-const expectedPerMessage = 2048
 
 // requireOutputCheck marks a node whose disk may be missing outputs. The node checks for them when its next session opens.
 func (h *Hub) requireOutputCheck(node sheaf.NodeID) {
@@ -57,36 +53,8 @@ func (h *Hub) CheckOutputs(node sheaf.NodeID, run sheaf.RunID) {
 
 // expectedOutputs lists the outputs of a run on a node, except for outputs that are known to be lost.
 func expectedOutputs(r *state.Run, n *state.Node) (list []*wire.Expected) {
-	if r.OutputsOn(n.Number) == 0 {
-		return nil
-	}
-	newMessage := func() *wire.Expected {
-		return &wire.Expected{Outputs: &wire.Executions{Run: string(r.ID), Generation: r.Generation}}
-	}
-	e := newMessage()
-	add := func(partition int, attempt uint32, digest table.Digest) {
-		state.AppendExecution(e.Outputs, partition, attempt)
-		e.Digests = append(e.Digests, digest[:]...)
-		if len(e.Digests) == expectedPerMessage*len(digest) {
-			list = append(list, e)
-			e = newMessage()
-		}
-	}
-	if r.Result.Sealed && r.Result.Node == n.Number {
-		e.MergeAttempt, e.MergedDigest = r.Result.Attempt, r.Result.Digest[:]
-	}
-	if r.Partitions != nil {
-		for p, row := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, n.Number) {
-			if !r.Lost.Contains(p) {
-				add(p, row.Attempt, row.Output)
-			}
-		}
-		if x := r.Reduce; x.Done && x.Node == n.Number && !x.Lost {
-			add(r.Partitions.Len(), x.Attempt, x.Output)
-		}
-	}
-	if len(e.Digests) > 0 || e.MergeAttempt > 0 {
-		list = append(list, e)
+	for h := range r.HoldingsOn(n.Number, false) {
+		list = state.AppendExpected(list, h)
 	}
 	return list
 }

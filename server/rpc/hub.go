@@ -73,7 +73,9 @@ type HubConfig struct {
 	CheckListing func(context.Context, *state.Run) error
 	// Holders returns the nodes to which transient clients may push results.
 	Holders func(*state.Snapshot) []*state.Node
-	Logger  *slog.Logger
+	// AwaitSeal returns the command that seals a result, or nil if the run still waits for its copies.
+	AwaitSeal func(context.Context, *wire.SealResultRequest) *fsm.SealResult
+	Logger    *slog.Logger
 	// NowMs returns the cluster time.
 	NowMs func() int64
 	// Federation is the name of this region in its federation, or "". ConnectRegion connects to the leader of another one.
@@ -253,6 +255,16 @@ func (h *Hub) Fetch(node, from *sheaf.Node, f *wire.Fetch) bool {
 	}
 	s.enqueue(&wire.FromServer{Body: &wire.FromServer_Fetch{Fetch: f}})
 	return true
+}
+
+// Shed makes a node delete copies. One that misses the message keeps them until their run is deleted, or its disk is full again.
+func (h *Hub) Shed(node sheaf.NodeID, m *wire.Shed) {
+	h.notify(node, &wire.FromServer{Body: &wire.FromServer_Shed{Shed: m}})
+}
+
+// WantDisk tells a node that a task waits for some free bytes.
+func (h *Hub) WantDisk(node sheaf.NodeID, bytes int64) {
+	h.notify(node, &wire.FromServer{Body: &wire.FromServer_WantedDisk{WantedDisk: uint64(bytes)}})
 }
 
 // token lets a node read outputs of a run from other nodes; nil selects all outputs.

@@ -162,7 +162,7 @@ func (o *outputStream) sendResult() error {
 	if !r.Result.Sealed {
 		return o.sendEmptyResult()
 	}
-	if lost := o.snap.ManifestLoss(r); lost != nil && o.snap.NodeByNumber(r.Result.Node) == nil { // a reader waits for a node that is down
+	if lost := o.snap.ManifestLoss(r); lost != nil && o.nodeID(r.Result.Node) == "" { // a reader waits for a node that is down
 		return sheaf.NotFound.New(lost.Msg + "; " + lost.Hint) // clients report only the message
 	}
 	return o.send(o.resultLocation(r))
@@ -180,9 +180,9 @@ func (o *outputStream) resultLocation(r *state.Run) *wire.Outputs {
 	}
 }
 
-// nodeID returns "" for a node that was purged.
+// nodeID returns "" for a node that was purged or removed.
 func (o *outputStream) nodeID(number uint32) string {
-	if n := o.snap.NodeByNumber(number); n != nil {
+	if n := o.snap.NodeByNumber(number); n != nil && !o.snap.IsRemoved(n) {
 		return string(n.ID)
 	}
 	return ""

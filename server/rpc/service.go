@@ -247,7 +247,11 @@ func (s *Service) SealResult(ctx context.Context, req *wire.SealResultRequest) (
 	if err := authorizeNode(ctx, h.Snapshot(), sheaf.NodeID(req.Node)); err != nil {
 		return nil, unaryStatus(ctx, err)
 	}
-	reply, err := h.propose(ctx, fsm.NewCommand(&fsm.SealResult{Request: req}))
+	seal := h.AwaitSeal(ctx, req)
+	if seal == nil {
+		return &wire.SealResultResponse{Verdict: wire.Verdict_VERDICT_RESEND}, nil
+	}
+	reply, err := h.propose(ctx, fsm.NewCommand(seal))
 	if reply.Verdict != wire.Verdict_VERDICT_UNKNOWN {
 		return &wire.SealResultResponse{Verdict: reply.Verdict}, nil
 	}

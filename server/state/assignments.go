@@ -156,15 +156,7 @@ func (r *Run) IsReduce(partition int) bool {
 
 // AppendExecution adds a partition to e, and extends the last range if possible. The partition must come after those
 // in e.
-func AppendExecution(e *wire.Executions, partition int, attempt uint32) {
-	if n := len(e.First) - 1; n >= 0 && e.Attempt[n] == attempt && e.First[n]+e.Count[n] == uint32(partition) {
-		e.Count[n]++
-		return
-	}
-	e.First = append(e.First, uint32(partition))
-	e.Count = append(e.Count, 1)
-	e.Attempt = append(e.Attempt, attempt)
-}
+func AppendExecution(e *wire.Executions, partition int, attempt uint32) { e.Add(partition, attempt) }
 
 // PrepareBlocked reports whether the run may not be placed on a node at cluster time nowMs because preparing it there
 // failed, and why.
@@ -219,7 +211,7 @@ func (s *Snapshot) Remaining(n *Node) (executions, outputs int) {
 		executions += s.AssignedOn(r, n.Number)
 	}
 	for r := range s.Runs() {
-		outputs += r.OutputsOn(n.Number)
+		outputs += r.OutputsOn(n.Number) + r.CopiesOn(n.Number)
 	}
 	return executions, outputs
 }

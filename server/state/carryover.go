@@ -71,9 +71,9 @@ func (t *Txn) DeleteCarryover(r *RunTxn, partition uint32) {
 	}
 }
 
-// CanHold reports whether transient clients may push results to the node.
+// CanHold reports whether the node may store the results of others, and counts as a holder.
 func (n *Node) CanHold() bool {
-	return n.Transient == nil && n.Remote == "" && n.Status == sheaf.NodeReady && n.Drain == nil
+	return n.IsLasting() && n.Status == sheaf.NodeReady && n.Drain == nil
 }
 
 // MaySaveAfterStop reports whether an attempt on a node may still save a checkpoint, because it was valid when its run stopped. row is

@@ -60,6 +60,8 @@ func (s *Snapshot) OutputLoss(r *Run, i int) *sheaf.Error {
 		return r.LossError(sheaf.NotFound, subject+" is lost: its node was purged, or its region removed")
 	case n == nil:
 		return r.LossError(sheaf.NotFound, subject+" is lost: its node was purged")
+	case s.IsRemoved(n):
+		return r.LossError(sheaf.NotFound, fmt.Sprintf("%s is lost: node %s was removed", subject, n.Name))
 	case n.Status == sheaf.NodeDown:
 		return r.LossError(sheaf.Unavailable, fmt.Sprintf("%s is unavailable: node %s is down", subject, n.Name))
 	case missing && n.Remote != "":
@@ -76,10 +78,16 @@ func (s *Snapshot) ManifestLoss(r *Run) *sheaf.Error {
 		return nil
 	}
 	switch n := s.NodeByNumber(r.Result.Node); {
-	case n == nil:
+	case n == nil || s.IsRemoved(n):
 		return r.LossError(sheaf.Unavailable, "the node that holds the result's manifest is gone")
 	case n.Status == sheaf.NodeDown:
 		return r.LossError(sheaf.Unavailable, fmt.Sprintf("the result's manifest is unavailable: node %s is down", n.Name))
 	}
 	return nil
+}
+
+// ExpiredError returns the error for a reader of a result that has expired.
+func (r *Run) ExpiredError() *sheaf.Error {
+	return sheaf.NotFound.Errorf("the result of run %s has expired; the run stays only because later runs reuse its outputs", r.ID).
+		WithHint("read a later run, or keep results for longer with keep")
 }

@@ -129,6 +129,9 @@ func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run, logLeve
 	row, err := mem.First(tableRuns, byID, nameKey(sheaf.RunID(name)))
 	must(err)
 	if r, _ := row.(*Run); r != nil && r.Job.Namespace == namespace {
+		if r.Result.Expired {
+			return r, r.ExpiredError()
+		}
 		if !r.CompleteAt(logLevel) && len(r.Job.Results()) > 0 {
 			return r, sheaf.Invalid.Errorf("run %s has no complete result: it is %s", r.ID, r.Status).
 				WithHint("wait for it, or name it in after")
@@ -247,8 +250,8 @@ func (t *Txn) Readers() map[sheaf.RunID]sheaf.RunID {
 	return readers
 }
 
-// runsBeingRead returns the runs whose results unfinished runs read.
-func (s *Snapshot) runsBeingRead() map[sheaf.RunID]bool {
+// RunsBeingRead returns the runs whose results unfinished runs read.
+func (s *Snapshot) RunsBeingRead() map[sheaf.RunID]bool {
 	read := map[sheaf.RunID]bool{}
 	for r := range s.LiveRuns() {
 		for _, id := range r.Reads {

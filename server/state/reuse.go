@@ -273,7 +273,7 @@ func (s *Snapshot) Deletable(ids []sheaf.RunID) (free, held []sheaf.RunID) {
 	}
 	slices.SortFunc(runs, func(a, b *Run) int { return cmp.Compare(b.Created, a.Created) })
 	deleted := map[sheaf.RunID]bool{}
-	read := s.runsBeingRead()
+	read := s.RunsBeingRead()
 	for _, r := range runs {
 		if read[r.ID] || s.reusedByOthers(r, deleted) {
 			held = append(held, r.ID)
@@ -304,7 +304,7 @@ func (s *Snapshot) Releasable(expired []sheaf.RunID) []sheaf.RunID {
 		return nil
 	}
 	type job struct{ namespace, name string }
-	jobs, isExpired, read := map[job]bool{}, map[sheaf.RunID]bool{}, s.runsBeingRead()
+	jobs, isExpired, read := map[job]bool{}, map[sheaf.RunID]bool{}, s.RunsBeingRead()
 	var runs []*Run
 	for _, id := range expired {
 		if r := s.Run(id); r != nil && r.Status.Terminal() && !read[id] {

@@ -28,6 +28,10 @@ type Run struct {
 	HasSoloPartitions bool `json:"solo,omitempty"`
 	// SharedFiles is set if the run reads files, and only from shared directories. So it does not depend on the node that listed them.
 	SharedFiles bool `json:"sharedFiles,omitempty"`
+	// Pin is the node whose private files a run without a split reads. It is set from [level.Copies] on, where outputs change their nodes.
+	Pin uint32 `json:"pin,omitempty"`
+	// OneCopy is the reason for which this generation does not wait for second copies.
+	OneCopy string `json:"oneCopy,omitempty"`
 
 	Split    Exec     `json:"split"`
 	Merge    Exec     `json:"merge"`
@@ -146,6 +150,8 @@ type Adjustments struct {
 // Reduce is the execution of a run's reduce, with its result.
 type Reduce struct {
 	Exec
+	Copy       uint32            `json:"copy,omitempty"` // see [table.Holders]
+	Runner     table.Runner      `json:"runner,omitempty"`
 	Image      string            `json:"image,omitempty"`   // digest of its image or module, once resolved
 	Output     table.Digest      `json:"output,omitzero"`   // digest of the manifest of its outputs, once it is done
 	Started    int64             `json:"started,omitempty"` // start of the last attempt that ended, Unix ms by its client
@@ -226,6 +232,7 @@ type Result struct {
 	Sealed  bool         `json:"sealed,omitempty"`
 	Attempt uint32       `json:"attempt,omitempty"` // of the merge
 	Node    uint32       `json:"node,omitempty"`    // where the merged manifest is stored
+	Copy    uint32       `json:"copy,omitempty"`    // a second node that stores it
 	Digest  table.Digest `json:"digest"`
 	Files   uint64       `json:"files,omitempty"`
 	Bytes   uint64       `json:"bytes,omitempty"`
@@ -238,6 +245,8 @@ type Result struct {
 	Car Car `json:"car,omitzero"`
 	// Superseded is set if the run was retried after it was published.
 	Superseded bool `json:"superseded,omitempty"`
+	// Expired replaces Sealed in a run that is past its retention, and stays only because others reuse its outputs.
+	Expired bool `json:"expired,omitempty"`
 }
 
 // Carryover returns the parts of a result that remain when the run gets another one: a run is published only once.

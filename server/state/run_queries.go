@@ -26,9 +26,7 @@ func (r *Run) Priority() int {
 // Publishes reports whether the run's result must be published once it is sealed. The outputs of a failed run are
 // merged too, but not published, since nobody should mistake them for the whole result.
 func (r *Run) Publishes() bool {
-	c := r.Counts()
-	return r.Job.Publish != nil && !r.Result.Published && r.Stop == StopNone && r.Reduce.Error == "" &&
-		c.Failed+c.Cancelled <= r.Job.Failure.Tolerate.Of(c.Total)
+	return r.Job.Publish != nil && !r.Result.Published && r.WouldSucceed()
 }
 
 // Unpublished returns the URL below which merges or nodes of the run may have left files that do not belong to its published
@@ -271,9 +269,7 @@ func (s *Snapshot) Reduce(r *Run) *sheaf.Partition {
 	case r.Status.Terminal():
 		p.State = sheaf.PartitionCancelled
 	}
-	if n := s.NodeByNumber(e.Node); n != nil {
-		p.Node = n.ID
-	}
+	p.Node, p.Copy = s.NodeID(e.Node), s.NodeID(e.Copy)
 	if e.Failure != sheaf.FailNone {
 		p.Reason = e.Failure.String()
 	}
@@ -311,9 +307,7 @@ func (s *Snapshot) Partition(r *Run, i int) sheaf.Partition {
 	if row.State == sheaf.PartitionSucceeded || from != nil {
 		p.Attempt = row.Attempt
 	}
-	if n := s.NodeByNumber(row.Node); n != nil {
-		p.Node = n.ID
-	}
+	p.Node, p.Copy = s.NodeID(row.Node), s.NodeID(row.Copy)
 	if row.ExitCode >= 0 {
 		code := int(row.ExitCode)
 		p.ExitCode = &code
@@ -334,6 +328,17 @@ func (s *Snapshot) Partition(r *Run, i int) sheaf.Partition {
 		}
 	}
 	return p
+}
+
+// NodeID returns the ID of the node with a number: "" for 0, and for a node that was purged.
+func (s *Snapshot) NodeID(number uint32) sheaf.NodeID {
+	if number == 0 {
+		return ""
+	}
+	if n := s.NodeByNumber(number); n != nil {
+		return n.ID
+	}
+	return ""
 }
 
 func msTime(ms int64) time.Time { return time.UnixMilli(ms).UTC() }

@@ -118,3 +118,6 @@ export function terminalLines(text) {
   const plain = text.replace(/\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)/g, '').replace(/\n$/, '');
   return plain ? plain.split('\n').map((line) => line.split('\r').findLast(Boolean) ?? '') : [];
 }
+
+/** @param {import('./types').SingleCopies} c */
+export function singleCopies(c) { return `1 for ${pluralize(c.outputs, 'output')}: ${oneLine(c.reason ?? '')}`; }

@@ -51,7 +51,7 @@ export interface Region { name: string; home?: boolean; partitions: Counts; sile
 export interface Summary extends RunStub {
   rate: number; eta_low?: string; eta_high?: string; bytes?: number; waiting?: string[]; slowest?: Partition[]; backups?: number;
   failures?: ErrorGroup[]; warnings?: string[]; conflict?: { message?: string; output: string; partitions: [number, number] };
-  unreached?: number; result_sha?: string; published?: string; published_cid?: string; reduce?: Partition;
+  unreached?: number; copies?: SingleCopies; result_sha?: string; published?: string; published_cid?: string; reduce?: Partition;
   regions?: Region[]; running_totals?: UsageTotals; reads?: string[]; started_by?: { cause: string; replaces?: string };
   /** Added by the page. */
   job?: Job;
@@ -118,3 +118,7 @@ export interface ViewContext {
 }
 
 export type View = (place: ViewContext) => void | Promise<void>;
+
+export interface SingleCopies { outputs: number; code?: string; reason?: string }
+
+export interface CopyReport { runs: number; uploads: number; reasons?: SingleCopies[]; repair_rate: number; active: boolean }

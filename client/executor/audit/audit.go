@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/executor/uplink"
+	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -33,14 +34,14 @@ func (a *Auditor) ReportMissing(run sheaf.RunID, partition int, attempt uint32, 
 	a.loop.Log.Error("cannot read a committed output; reporting it to the servers",
 		"run", run, "partition", partition, "attempt", attempt, "reason", reason)
 	outputs := &wire.Executions{Run: string(run)}
-	addOutput(outputs, store.Key{Partition: partition, Attempt: attempt})
+	outputs.Add(partition, attempt)
 	a.send(&wire.Lacking{Outputs: outputs, Reason: reason})
 }
 
-// ReportMissingResult reports the merged manifest of an attempt, if it is really missing.
-func (a *Auditor) ReportMissingResult(run sheaf.RunID, attempt uint32) {
+// ReportMissingResult reports the merged manifest of an attempt, if it is really missing, or differs from a digest that may be nil.
+func (a *Auditor) ReportMissingResult(run sheaf.RunID, attempt uint32, digest []byte) {
 	a.loop.Post(func() {
-		a.Verify(&wire.Expected{Outputs: &wire.Executions{Run: string(run)}, MergeAttempt: attempt})
+		a.Verify(&wire.Expected{Outputs: &wire.Executions{Run: string(run)}, MergeAttempt: attempt, MergedDigest: digest})
 	})
 }
 
@@ -57,7 +58,7 @@ func (a *Auditor) Verify(e *wire.Expected) {
 		if a.loop.Stopping() {
 			return
 		}
-		report, err := a.findMissing(e)
+		report, err := a.FindMissing(e)
 		if err != nil {
 			a.loop.Log.Warn("cannot check committed outputs", "run", outputs.GetRun(), "error", err)
 			return
@@ -78,8 +79,8 @@ func (a *Auditor) send(report *wire.Lacking) {
 	a.loop.Post(func() { a.link.Send(&wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: report}}) })
 }
 
-// findMissing lists the expected outputs that are not in the store.
-func (a *Auditor) findMissing(e *wire.Expected) (*wire.Lacking, error) {
+// FindMissing lists the expected outputs that are not in the store. Their columns must be even. It may be called from any goroutine.
+func (a *Auditor) FindMissing(e *wire.Expected) (*wire.Lacking, error) {
 	outputs := e.GetOutputs()
 	st, err := a.store.Run(sheaf.RunID(outputs.GetRun()))
 	if err != nil {
@@ -95,28 +96,11 @@ func (a *Auditor) findMissing(e *wire.Expected) (*wire.Lacking, error) {
 			report.MergeAttempt, report.Reason = e.GetMergeAttempt(), reason
 		}
 	}
-	spans := make([]store.Span, len(outputs.GetFirst()))
-	for i, first := range outputs.GetFirst() {
-		count := min(outputs.GetCount()[i], sheaf.MaxPartitions)
-		spans[i] = store.Span{First: int(first), Count: int(count), Attempt: outputs.GetAttempt()[i]}
-	}
-	err = st.Missing(spans, e.GetDigests(), func(k store.Key, reason string) {
+	err = st.Missing(transfer.Spans(outputs), e.GetDigests(), func(k store.Key, reason string) {
 		report.Reason = reason
-		addOutput(report.Outputs, k)
+		report.Outputs.Add(k.Partition, k.Attempt)
 	})
 	return report, err
-}
-
-// addOutput appends an output to a list of spans. It extends the last span if it can.
-func addOutput(list *wire.Executions, k store.Key) {
-	last := len(list.First) - 1
-	if last >= 0 && int(list.First[last]+list.Count[last]) == k.Partition && list.Attempt[last] == k.Attempt {
-		list.Count[last]++
-		return
-	}
-	list.First = append(list.First, uint32(k.Partition))
-	list.Count = append(list.Count, 1)
-	list.Attempt = append(list.Attempt, k.Attempt)
 }
 
 // missingResult returns why the expected merged manifest is not here; "" if it is.

@@ -1,4 +1,4 @@
-// Package holder stores the outputs of other nodes: those that transient clients push, and those that the leader moves here.
+// Package holder stores the outputs of other nodes: those that transient clients push, and those that the leader copies here.
 package holder
 
 import (
@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"sync"
 
 	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/client/execution"
@@ -48,6 +50,11 @@ type Holder struct {
 	gotCheckpoints atomic.Bool
 
 	pending map[attempt]pendingResult // owned by the loop
+	shed    chan struct{}             // closed once all that the leader has shed is deleted; owned by the loop
+
+	mu sync.Mutex
+	// retried has the latest generation that was pushed, of runs with several. A push does not keep the order of the leader's messages.
+	retried map[sheaf.RunID]uint32
 }
 
 type attempt struct {
@@ -75,7 +82,10 @@ type heldPush struct {
 // New returns a holder whose pushes wait for Open.
 func New(l *loop.Loop, link *uplink.Link, st *store.Store, deleter *retention.Deleter, space *diskgc.Space,
 	unplaced *unplaced.Tracker) *Holder {
+	shed := make(chan struct{})
+	close(shed)
 	return &Holder{
+		shed: shed, retried: map[sheaf.RunID]uint32{},
 		loop: l, link: link, store: st, deleter: deleter, space: space, unplaced: unplaced,
 		receives: make(chan struct{}, maxReceives),
 		fetches:  make(chan struct{}, maxFetches),
@@ -98,6 +108,7 @@ func (h *Holder) Hold(ctx context.Context, r *transfer.Receiver) (*wire.PushRepl
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	h.noteGeneration(r.Results)
 	unlock, err := h.locks.Lock(ctx, sheaf.RunID(r.Results.Run), r.Keys())
 	if err != nil {
 		return nil, err
@@ -244,19 +255,4 @@ func (h *Holder) Acked(a *wire.Answers) {
 // still be committed.
 func keepsOutput(v wire.Verdict) bool {
 	return v == wire.Verdict_VERDICT_COMMITTED || v == wire.Verdict_VERDICT_ALREADY || v == wire.Verdict_VERDICT_PUSH
-}
-
-// Fetch copies outputs from another node, and replies to the leader when the copies are durable.
-func (h *Holder) Fetch(f *wire.Fetch, dial func(address string) (wire.NodesClient, error)) {
-	h.loop.GoLimited(h.fetches, func() {
-		if h.loop.Stopping() {
-			return
-		}
-		t := &transfer.Transfer{Fetch: f, Store: h.store, Peer: dial, Locks: &h.locks}
-		reply := t.Do(h.loop.Context())
-		if h.loop.Stopping() {
-			return
-		}
-		h.loop.Post(func() { h.link.Send(&wire.FromClient{Body: &wire.FromClient_Fetched{Fetched: reply}}) })
-	})
 }

@@ -13,12 +13,20 @@ import (
 // StartFormat is the layout for the start times of standing jobs.
 const StartFormat = "Mon 2006-01-02 15:04 MST"
 
-// RunStatus returns a run's status, marked if the run is held.
+// RunStatus returns a run's status, marked if the run is held, or if some of its outputs cannot be read.
 func RunStatus(s sheaf.RunStub) string {
 	if s.Held && !s.Status.Terminal() {
 		return string(s.Status) + " (held)"
 	}
+	if s.Unreached > 0 && s.Status.Terminal() {
+		return string(s.Status) + " (outputs lost)"
+	}
 	return string(s.Status)
+}
+
+// SingleCopies describes outputs that have only one copy.
+func SingleCopies(c sheaf.SingleCopies) string {
+	return "1 for " + phrase.Count(c.Outputs, "output") + ": " + phrase.Escape(c.Reason)
 }
 
 // Took returns the time from a run's first placement to its end, or to now. It is marked if it includes the wait for a retry.

@@ -61,6 +61,9 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 	printEach(w, " ", regionLines(s, len(s.Regions), time.Now())...)
 	printEach(w, "published:", s.Published)
 	printEach(w, "cid:", s.PublishedCID)
+	if lacksCopies(s) {
+		fmt.Fprintln(w, "copies:", output.SingleCopies(*s.Copies))
+	}
 	printEach(w, "warning:", s.Warnings...)
 	if s.Unreached > 0 {
 		fmt.Fprintf(w, "warning: the result is incomplete: %s lost or on nodes that are down\n", phrase.Count(s.Unreached, "output"))
@@ -78,6 +81,11 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 	if runArgs != "" {
 		hintRemedies(ui, s, runArgs)
 	}
+}
+
+// lacksCopies reports whether a run has outputs that cannot get their second copy at present.
+func lacksCopies(s sheaf.RunSummary) bool {
+	return s.Copies != nil && s.Copies.Outputs > 0 && s.Copies.Code != sheaf.CopyPending
 }
 
 // hintRemedies suggests commands for a run with failures. A retry reads the files that its run has listed, and the results that it has
@@ -115,6 +123,13 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string, nodeLabel fu
 	w := ui.Stdout
 	if s.Status.Terminal() {
 		PrintOutcome(ui, w, s, runArgs)
+		switch c := s.Copies; {
+		case c == nil, lacksCopies(s):
+		case c.Outputs > 0:
+			fmt.Fprintln(w, "copies:", output.SingleCopies(*c))
+		case s.Unreached == 0 && s.Partitions.Succeeded+s.Partitions.Reused > 0:
+			fmt.Fprintln(w, "copies: 2")
+		}
 		printUsage(w, s)
 		printTotals(w, s.RunStub)
 		printEach(w, "parameters:", FormatParameters(s.Parameters))

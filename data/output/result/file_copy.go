@@ -36,6 +36,7 @@ type fileCopy struct {
 	offset       int64 // offset of the next part
 	fetched      int64
 	mismatch     bool // verification failed
+	isResumed    bool // the current part has not come in one transfer
 
 	prefetched *transfer // of the current part, if it was prefetched
 }
@@ -80,9 +81,10 @@ func (c *fileCopy) run(ctx context.Context) (string, error) {
 func (c *fileCopy) copyPart(ctx context.Context, p sheaf.Part) error {
 	sum, reusable := c.line.Hash(p), min(c.unread, p.Size)
 	before := c.fileHash
-	if reusable > 0 && c.dst != nil { // the existing data may be corrupt
+	c.isResumed = reusable > 0
+	if c.dst != nil { // the part may have to start again
 		var err error
-		if c.fileHash, err = cloneHash(before); err != nil {
+		if before, err = cloneHash(before); err != nil {
 			return err
 		}
 	}
@@ -101,8 +103,13 @@ func (c *fileCopy) copyPart(ctx context.Context, p sheaf.Part) error {
 	if got != p.SHA256 && c.verifiesOnly() {
 		return errMismatch
 	}
-	if got != p.SHA256 && reusable > 0 { // the existing data is corrupt, and the rest of it may be too
-		c.fileHash, sum, c.unread = before, c.line.Hash(p), 0
+	// The existing data may be corrupt, and so may the beginning that a node has sent before it noticed. Then another node has the rest.
+	for restarts := 0; got != p.SHA256 && c.isResumed && c.dst != nil && restarts < 2; restarts++ {
+		var err error
+		if c.fileHash, err = cloneHash(before); err != nil {
+			return err
+		}
+		sum, c.unread, c.isResumed = c.line.Hash(p), 0, false
 		c.existingSize = max(c.existingSize, c.offset+p.Size)
 		if err := c.fetch(ctx, p, 0, sum); err != nil {
 			return err
@@ -111,7 +118,7 @@ func (c *fileCopy) copyPart(ctx context.Context, p sheaf.Part) error {
 	}
 	if got != p.SHA256 {
 		return sheaf.Conflict.Errorf("partition %d, attempt %d: the bytes have the digest %s, not %s",
-			p.Partition, p.Attempt, got, p.SHA256).WithHint("try again, or run the partition again with agent job retry -partition")
+			p.Partition, p.Attempt, got, p.SHA256).WithHint("try again, or make it again with agent job retry -lost")
 	}
 	c.offset += p.Size
 	return nil
@@ -129,7 +136,7 @@ func (c *fileCopy) fetch(ctx context.Context, p sheaf.Part, from int64, sum hash
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case n > 0:
-			stalls = 0
+			stalls, c.isResumed = 0, true
 		}
 		stalls++
 		if stalls >= maxStalledAttempts || !isResumable(err) {

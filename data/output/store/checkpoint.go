@@ -3,9 +3,7 @@ package store
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 
-	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -35,26 +33,4 @@ func (r *Run) DeleteFiles(k Key) error {
 		return fmt.Errorf("delete output of %s: %w", sheaf.NewExecutionID(r.id, k.Partition, k.Attempt), err)
 	}
 	return nil
-}
-
-// HasFiles reports whether all files of a record are here, with their sizes. A record outlives the files of a superseded copy.
-func (r *Run) HasFiles(rec Record) bool {
-	m, err := output.Decode(rec.Manifest)
-	if err != nil {
-		return false
-	}
-	k := Key{rec.Partition, rec.Attempt}
-	if r.PlacedAt(k) != "" {
-		return true
-	}
-	dir := r.attemptDir("out", k)
-	for _, f := range m.Files {
-		if f.Object != nil {
-			continue
-		}
-		if info, err := os.Lstat(filepath.Join(dir, f.Output, f.Path)); err != nil || f.Link == "" && info.Size() != f.Size {
-			return false
-		}
-	}
-	return true
 }

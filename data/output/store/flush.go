@@ -135,7 +135,7 @@ func (r *Run) prepare() error {
 			}
 			p.prev, p.skip = e.pos, false
 			switch {
-			case e.empty():
+			case e.empty(), p.replaces:
 			case e.attempt == p.key.Attempt:
 				p.skip = true
 			case e.attempt > p.key.Attempt || e.flags&flagNotHighest != 0:

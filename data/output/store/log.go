@@ -106,6 +106,18 @@ func (r *Run) Logs(k Key) (*Logs, error) {
 // DropLogs deletes the log files of an ended attempt, which another node has now. Readers that have opened them continue.
 func (r *Run) DropLogs(k Key) {
 	r.logsMoved.Store(true)
+	r.removeLogs(k)
+}
+
+// NewLogs is like Logs for the copy of another node's attempt. It starts anew, whatever an earlier copy has left.
+func (r *Run) NewLogs(k Key) (*Logs, error) {
+	if exists(filepath.Join(r.dir, "log")) {
+		r.removeLogs(k)
+	}
+	return r.Logs(k)
+}
+
+func (r *Run) removeLogs(k Key) {
 	for i := range 2 {
 		_ = os.Remove(r.logName(k, i)) // a short log has no file
 	}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -99,6 +100,21 @@ func (r *Run) OpenMerged(attempt uint32) (*os.File, error) {
 	}
 	return f, err
 }
+
+// HasMerged reports whether the merged manifest of an attempt is here, with this sha256.
+func (r *Run) HasMerged(attempt uint32, digest [32]byte) bool {
+	f, err := r.OpenMerged(attempt)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	sum := sha256.New()
+	_, err = io.Copy(sum, f)
+	return err == nil && [32]byte(sum.Sum(nil)) == digest
+}
+
+// DeleteMerged deletes the merged manifest of an attempt, if it is here.
+func (r *Run) DeleteMerged(attempt uint32) error { return rmtree.Tree(r.mergedName(attempt)) }
 
 // ReuseMerged reuses the merged manifest of another attempt, of this or another run, which must be in this store. It
 // links the file instead of copying it. The manifest is durable and readable when ReuseMerged returns nil. digest must

@@ -70,6 +70,7 @@ type pendingRecord struct {
 	logs     *Logs
 	prev     loc
 	skip     bool // the attempt already has a record
+	replaces bool // it is written nevertheless, and hides that one
 	complete bool // no log has missing bytes
 }
 
@@ -152,12 +153,17 @@ func (r *Run) makeDir() error {
 
 // Append adds the record of a finished attempt and ends its logs, which may be nil. The record stays in memory until
 // Store.Sync. If the attempt already has a record, that one is kept; if it is of another execution, the error is [ErrOtherExecution].
-func (r *Run) Append(rec Record, logs *Logs) error {
+func (r *Run) Append(rec Record, logs *Logs) error { return r.append(rec, logs, false) }
+
+// Replace is like Append for the copy of another node's attempt. It hides a record that the attempt already has, which may be damaged.
+func (r *Run) Replace(rec Record, logs *Logs) error { return r.append(rec, logs, true) }
+
+func (r *Run) append(rec Record, logs *Logs, replaces bool) error {
 	k := Key{rec.Partition, rec.Attempt}
 	if err := k.check(); err != nil {
 		return err
 	}
-	isRepeated := r.hasOtherExecution(rec)
+	isRepeated := r.hasOtherExecution(rec) && !replaces
 	var parts [2]logPart
 	if logs != nil {
 		if err := logs.finish(&parts); err != nil {
@@ -177,7 +183,7 @@ func (r *Run) Append(rec Record, logs *Logs) error {
 	off := len(r.buf)
 	r.buf = appendRecord(r.buf, &rec, &parts[0], &parts[1])
 	r.waiting = append(r.waiting, pendingRecord{key: k, off: off, len: len(r.buf) - off, traceLen: len(rec.Trace), files: files, logs: logs,
-		complete: parts[0].dropped+parts[1].dropped == 0})
+		complete: parts[0].dropped+parts[1].dropped == 0, replaces: replaces})
 	r.buf = append(r.buf, rec.Trace...)
 	r.mu.Unlock()
 

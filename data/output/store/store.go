@@ -357,9 +357,18 @@ func (s *Store) Unacked(fn func(run sheaf.RunID, rec Record) error) error {
 
 // DeleteRun deletes all data of a run. Its executions must have ended.
 func (s *Store) DeleteRun(id sheaf.RunID) error {
-	r, err := s.Run(id)
+	remove, err := s.DetachRun(id)
 	if err != nil {
 		return err
+	}
+	return remove()
+}
+
+// DetachRun is the quick half of DeleteRun: afterwards the run is empty, and may be written again. remove frees the space.
+func (s *Store) DetachRun(id sheaf.RunID) (remove func() error, err error) {
+	r, err := s.Run(id)
+	if err != nil {
+		return nil, err
 	}
 	r.flushing.Lock()
 	defer r.flushing.Unlock()
@@ -367,22 +376,21 @@ func (s *Store) DeleteRun(id sheaf.RunID) error {
 	delete(s.runs, id)
 	delete(s.dirty, r)
 	s.open = slices.DeleteFunc(s.open, func(o *Run) bool { return o == r })
-	err = r.discard()
-	s.mu.Unlock()
-	if err != nil {
+	if err := r.discard(); err != nil {
 		s.log.Warn("cannot close the files of a deleted run", "run", id, "error", err)
 	}
 	trash := filepath.Join(s.path("trash"), string(id)+"."+strconv.FormatInt(time.Now().UnixNano(), 36))
-	if err := os.Rename(r.dir, trash); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
+	err = os.Rename(r.dir, trash) // before the run can be opened again
+	s.mu.Unlock()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("delete run %s: %w", id, err)
+	}
+	return func() error {
+		if err := rmtree.Tree(trash); err != nil {
+			return fmt.Errorf("delete run %s: %w", id, err)
 		}
-		return fmt.Errorf("delete run %s: %w", id, err)
-	}
-	if err := rmtree.Tree(trash); err != nil {
-		return fmt.Errorf("delete run %s: %w", id, err)
-	}
-	return nil
+		return nil
+	}, nil
 }
 
 func dataSync(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }

@@ -57,6 +57,8 @@ var methods = map[string]callers{
 	Nodes_Probe_FullMethodName:        executors,
 	Nodes_Push_FullMethodName:         executors,
 	Nodes_ReadResult_FullMethodName:   executors,
+	Nodes_Pull_FullMethodName:         agents,
+	Nodes_Check_FullMethodName:        servers,
 	Nodes_Publish_FullMethodName:      agents,
 	Nodes_Swarm_FullMethodName:        agents,
 	Nodes_ReadShared_FullMethodName:   agents,

@@ -3,6 +3,8 @@ package wire
 import (
 	"cmp"
 
+	"iter"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -57,4 +59,31 @@ func (r *Results) Check() error {
 		}
 	}
 	return nil
+}
+
+// IsEven reports whether the columns of e have the same length. e may be nil.
+func (e *Executions) IsEven() bool {
+	return len(e.GetFirst()) == len(e.GetCount()) && len(e.GetFirst()) == len(e.GetAttempt())
+}
+
+// Add appends an attempt at a partition, and extends the last range if possible.
+func (e *Executions) Add(partition int, attempt uint32) {
+	if n := len(e.First) - 1; n >= 0 && e.Attempt[n] == attempt && e.First[n]+e.Count[n] == uint32(partition) {
+		e.Count[n]++
+		return
+	}
+	e.First, e.Count, e.Attempt = append(e.First, uint32(partition)), append(e.Count, 1), append(e.Attempt, attempt)
+}
+
+// All yields each partition of e with its attempt. It yields nothing if e is nil or uneven.
+func (e *Executions) All() iter.Seq2[int, uint32] {
+	return func(yield func(int, uint32) bool) {
+		for i := 0; i < len(e.GetFirst()) && e.IsEven(); i++ {
+			for p := int(e.First[i]); p < min(int(e.First[i])+int(e.Count[i]), sheaf.MaxPartitions+1); p++ {
+				if !yield(p, e.Attempt[i]) {
+					return
+				}
+			}
+		}
+	}
 }

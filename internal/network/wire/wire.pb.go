@@ -190,7 +190,7 @@ func (x DrainSelfRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DrainSelfRequest_Step.Descriptor instead.
 func (DrainSelfRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{63, 0}
+	return file_wire_proto_rawDescGZIP(), []int{65, 0}
 }
 
 // Executions lists executions of one run as ranges: element i of the columns stands for the partitions first[i] ..
@@ -1139,13 +1139,20 @@ func (x *Lacking) GetMergeAttempt() uint32 {
 // Fetched responds to Fetch. It lists the outputs that are now stored durably on this node, and the reason for missing
 // ones.
 type Fetched struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Kept          *Executions            `protobuf:"bytes,2,opt,name=kept,proto3" json:"kept,omitempty"`
-	Result        bool                   `protobuf:"varint,3,opt,name=result,proto3" json:"result,omitempty"` // the merged manifest is stored too, if it was requested
-	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Kept   *Executions            `protobuf:"bytes,2,opt,name=kept,proto3" json:"kept,omitempty"`
+	Result bool                   `protobuf:"varint,3,opt,name=result,proto3" json:"result,omitempty"` // the merged manifest is stored too, if it was requested
+	Error  string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// The rest is only for a Fetch with pull. What is neither kept nor unreadable is left for another one.
+	Bytes            uint64      `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`                                               // received so far
+	IsProgress       bool        `protobuf:"varint,6,opt,name=is_progress,json=isProgress,proto3" json:"is_progress,omitempty"`                   // the copy continues, and only id and bytes are set
+	Refusal          string      `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                                            // why this node takes no more, as in "is full"
+	Unreadable       *Executions `protobuf:"bytes,8,opt,name=unreadable,proto3" json:"unreadable,omitempty"`                                      // the other node cannot supply them
+	UnreadableResult bool        `protobuf:"varint,9,opt,name=unreadable_result,json=unreadableResult,proto3" json:"unreadable_result,omitempty"` // nor the merged manifest
+	IsTooLarge       bool        `protobuf:"varint,10,opt,name=is_too_large,json=isTooLarge,proto3" json:"is_too_large,omitempty"`                // the refusal holds only for these outputs: smaller ones still fit
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Fetched) Reset() {
@@ -1206,6 +1213,162 @@ func (x *Fetched) GetError() string {
 	return ""
 }
 
+func (x *Fetched) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Fetched) GetIsProgress() bool {
+	if x != nil {
+		return x.IsProgress
+	}
+	return false
+}
+
+func (x *Fetched) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+func (x *Fetched) GetUnreadable() *Executions {
+	if x != nil {
+		return x.Unreadable
+	}
+	return nil
+}
+
+func (x *Fetched) GetUnreadableResult() bool {
+	if x != nil {
+		return x.UnreadableResult
+	}
+	return false
+}
+
+func (x *Fetched) GetIsTooLarge() bool {
+	if x != nil {
+		return x.IsTooLarge
+	}
+	return false
+}
+
+// Shed makes a node delete what the log does not place there.
+type Shed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Outputs       *Executions            `protobuf:"bytes,1,opt,name=outputs,proto3" json:"outputs,omitempty"`                                // their files and long logs
+	MergeAttempt  uint32                 `protobuf:"varint,2,opt,name=merge_attempt,json=mergeAttempt,proto3" json:"merge_attempt,omitempty"` // not 0: the merged manifest of this attempt
+	Whole         bool                   `protobuf:"varint,3,opt,name=whole,proto3" json:"whole,omitempty"`                                   // instead everything of the run, unless the node has work of a generation after that of outputs
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Shed) Reset() {
+	*x = Shed{}
+	mi := &file_wire_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Shed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Shed) ProtoMessage() {}
+
+func (x *Shed) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Shed.ProtoReflect.Descriptor instead.
+func (*Shed) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Shed) GetOutputs() *Executions {
+	if x != nil {
+		return x.Outputs
+	}
+	return nil
+}
+
+func (x *Shed) GetMergeAttempt() uint32 {
+	if x != nil {
+		return x.MergeAttempt
+	}
+	return 0
+}
+
+func (x *Shed) GetWhole() bool {
+	if x != nil {
+		return x.Whole
+	}
+	return false
+}
+
+// PullRequest names ended attempts. The node may end its reply after any of them. See package transfer for the format.
+type PullRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Outputs       *Executions            `protobuf:"bytes,1,opt,name=outputs,proto3" json:"outputs,omitempty"`
+	WithoutFiles  *Executions            `protobuf:"bytes,2,opt,name=without_files,json=withoutFiles,proto3" json:"without_files,omitempty"` // failed ones among them, whose checkpoints are not wanted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PullRequest) Reset() {
+	*x = PullRequest{}
+	mi := &file_wire_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PullRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PullRequest) ProtoMessage() {}
+
+func (x *PullRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PullRequest.ProtoReflect.Descriptor instead.
+func (*PullRequest) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PullRequest) GetOutputs() *Executions {
+	if x != nil {
+		return x.Outputs
+	}
+	return nil
+}
+
+func (x *PullRequest) GetWithoutFiles() *Executions {
+	if x != nil {
+		return x.WithoutFiles
+	}
+	return nil
+}
+
 // Crowded reports that the node's disk is too full, and how much each run uses. The leader repeats the deletions
 // that the node has missed.
 type Crowded struct {
@@ -1219,7 +1382,7 @@ type Crowded struct {
 
 func (x *Crowded) Reset() {
 	*x = Crowded{}
-	mi := &file_wire_proto_msgTypes[10]
+	mi := &file_wire_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1394,7 @@ func (x *Crowded) String() string {
 func (*Crowded) ProtoMessage() {}
 
 func (x *Crowded) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[10]
+	mi := &file_wire_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1407,7 @@ func (x *Crowded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Crowded.ProtoReflect.Descriptor instead.
 func (*Crowded) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{10}
+	return file_wire_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Crowded) GetBytes() uint64 {
@@ -1280,7 +1443,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_wire_proto_msgTypes[11]
+	mi := &file_wire_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1455,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[11]
+	mi := &file_wire_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1468,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{11}
+	return file_wire_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Kept) GetRun() string {
@@ -1339,7 +1502,7 @@ type Deleted struct {
 
 func (x *Deleted) Reset() {
 	*x = Deleted{}
-	mi := &file_wire_proto_msgTypes[12]
+	mi := &file_wire_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1514,7 @@ func (x *Deleted) String() string {
 func (*Deleted) ProtoMessage() {}
 
 func (x *Deleted) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[12]
+	mi := &file_wire_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1527,7 @@ func (x *Deleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deleted.ProtoReflect.Descriptor instead.
 func (*Deleted) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{12}
+	return file_wire_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Deleted) GetRuns() []string {
@@ -1394,7 +1557,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_wire_proto_msgTypes[13]
+	mi := &file_wire_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1569,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[13]
+	mi := &file_wire_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1582,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{13}
+	return file_wire_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Hello) GetNode() string {
@@ -1510,7 +1673,7 @@ type TakenBack struct {
 
 func (x *TakenBack) Reset() {
 	*x = TakenBack{}
-	mi := &file_wire_proto_msgTypes[14]
+	mi := &file_wire_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1685,7 @@ func (x *TakenBack) String() string {
 func (*TakenBack) ProtoMessage() {}
 
 func (x *TakenBack) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[14]
+	mi := &file_wire_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1698,7 @@ func (x *TakenBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakenBack.ProtoReflect.Descriptor instead.
 func (*TakenBack) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{14}
+	return file_wire_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TakenBack) GetId() uint64 {
@@ -1571,7 +1734,7 @@ type Pulse struct {
 
 func (x *Pulse) Reset() {
 	*x = Pulse{}
-	mi := &file_wire_proto_msgTypes[15]
+	mi := &file_wire_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1746,7 @@ func (x *Pulse) String() string {
 func (*Pulse) ProtoMessage() {}
 
 func (x *Pulse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[15]
+	mi := &file_wire_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1759,7 @@ func (x *Pulse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pulse.ProtoReflect.Descriptor instead.
 func (*Pulse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{15}
+	return file_wire_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Pulse) GetSequence() uint64 {
@@ -1684,7 +1847,7 @@ type Fetching struct {
 
 func (x *Fetching) Reset() {
 	*x = Fetching{}
-	mi := &file_wire_proto_msgTypes[16]
+	mi := &file_wire_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1859,7 @@ func (x *Fetching) String() string {
 func (*Fetching) ProtoMessage() {}
 
 func (x *Fetching) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[16]
+	mi := &file_wire_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1872,7 @@ func (x *Fetching) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetching.ProtoReflect.Descriptor instead.
 func (*Fetching) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{16}
+	return file_wire_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Fetching) GetRun() string {
@@ -1758,7 +1921,7 @@ type Preparing struct {
 
 func (x *Preparing) Reset() {
 	*x = Preparing{}
-	mi := &file_wire_proto_msgTypes[17]
+	mi := &file_wire_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1770,7 +1933,7 @@ func (x *Preparing) String() string {
 func (*Preparing) ProtoMessage() {}
 
 func (x *Preparing) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[17]
+	mi := &file_wire_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1783,7 +1946,7 @@ func (x *Preparing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preparing.ProtoReflect.Descriptor instead.
 func (*Preparing) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{17}
+	return file_wire_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Preparing) GetRun() string {
@@ -1810,7 +1973,7 @@ type Outages struct {
 
 func (x *Outages) Reset() {
 	*x = Outages{}
-	mi := &file_wire_proto_msgTypes[18]
+	mi := &file_wire_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +1985,7 @@ func (x *Outages) String() string {
 func (*Outages) ProtoMessage() {}
 
 func (x *Outages) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[18]
+	mi := &file_wire_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +1998,7 @@ func (x *Outages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outages.ProtoReflect.Descriptor instead.
 func (*Outages) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{18}
+	return file_wire_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Outages) GetList() []*Outage {
@@ -1856,7 +2019,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_wire_proto_msgTypes[19]
+	mi := &file_wire_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +2031,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[19]
+	mi := &file_wire_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +2044,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{19}
+	return file_wire_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Outage) GetNode() string {
@@ -1910,7 +2073,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_wire_proto_msgTypes[20]
+	mi := &file_wire_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +2085,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[20]
+	mi := &file_wire_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +2098,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{20}
+	return file_wire_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Pause) GetHost() string {
@@ -1970,7 +2133,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_wire_proto_msgTypes[21]
+	mi := &file_wire_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2145,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[21]
+	mi := &file_wire_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2158,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{21}
+	return file_wire_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Held) GetOrigin() string {
@@ -2027,7 +2190,7 @@ type RunRate struct {
 
 func (x *RunRate) Reset() {
 	*x = RunRate{}
-	mi := &file_wire_proto_msgTypes[22]
+	mi := &file_wire_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2202,7 @@ func (x *RunRate) String() string {
 func (*RunRate) ProtoMessage() {}
 
 func (x *RunRate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[22]
+	mi := &file_wire_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2215,7 @@ func (x *RunRate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRate.ProtoReflect.Descriptor instead.
 func (*RunRate) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{22}
+	return file_wire_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RunRate) GetRun() string {
@@ -2117,7 +2280,7 @@ type Width struct {
 
 func (x *Width) Reset() {
 	*x = Width{}
-	mi := &file_wire_proto_msgTypes[23]
+	mi := &file_wire_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2292,7 @@ func (x *Width) String() string {
 func (*Width) ProtoMessage() {}
 
 func (x *Width) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[23]
+	mi := &file_wire_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2305,7 @@ func (x *Width) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Width.ProtoReflect.Descriptor instead.
 func (*Width) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{23}
+	return file_wire_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Width) GetCores() uint32 {
@@ -2189,7 +2352,7 @@ type PrepareResult struct {
 
 func (x *PrepareResult) Reset() {
 	*x = PrepareResult{}
-	mi := &file_wire_proto_msgTypes[24]
+	mi := &file_wire_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2364,7 @@ func (x *PrepareResult) String() string {
 func (*PrepareResult) ProtoMessage() {}
 
 func (x *PrepareResult) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[24]
+	mi := &file_wire_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2377,7 @@ func (x *PrepareResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareResult.ProtoReflect.Descriptor instead.
 func (*PrepareResult) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{24}
+	return file_wire_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PrepareResult) GetRun() string {
@@ -2284,6 +2447,8 @@ type FromServer struct {
 	//	*FromServer_Discard
 	//	*FromServer_Evict
 	//	*FromServer_Guarantees
+	//	*FromServer_Shed
+	//	*FromServer_WantedDisk
 	Body          isFromServer_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2291,7 +2456,7 @@ type FromServer struct {
 
 func (x *FromServer) Reset() {
 	*x = FromServer{}
-	mi := &file_wire_proto_msgTypes[25]
+	mi := &file_wire_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2468,7 @@ func (x *FromServer) String() string {
 func (*FromServer) ProtoMessage() {}
 
 func (x *FromServer) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[25]
+	mi := &file_wire_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2481,7 @@ func (x *FromServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromServer.ProtoReflect.Descriptor instead.
 func (*FromServer) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{25}
+	return file_wire_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FromServer) GetBody() isFromServer_Body {
@@ -2443,6 +2608,24 @@ func (x *FromServer) GetGuarantees() *Guarantees {
 	return nil
 }
 
+func (x *FromServer) GetShed() *Shed {
+	if x != nil {
+		if x, ok := x.Body.(*FromServer_Shed); ok {
+			return x.Shed
+		}
+	}
+	return nil
+}
+
+func (x *FromServer) GetWantedDisk() uint64 {
+	if x != nil {
+		if x, ok := x.Body.(*FromServer_WantedDisk); ok {
+			return x.WantedDisk
+		}
+	}
+	return 0
+}
+
 type isFromServer_Body interface {
 	isFromServer_Body()
 }
@@ -2499,6 +2682,14 @@ type FromServer_Guarantees struct {
 	Guarantees *Guarantees `protobuf:"bytes,22,opt,name=guarantees,proto3,oneof"`
 }
 
+type FromServer_Shed struct {
+	Shed *Shed `protobuf:"bytes,23,opt,name=shed,proto3,oneof"`
+}
+
+type FromServer_WantedDisk struct {
+	WantedDisk uint64 `protobuf:"varint,24,opt,name=wanted_disk,json=wantedDisk,proto3,oneof"` // a task waits for so many free bytes; the node responds with Crowded if its runs could make way
+}
+
 func (*FromServer_Welcome) isFromServer_Body() {}
 
 func (*FromServer_Run) isFromServer_Body() {}
@@ -2525,6 +2716,10 @@ func (*FromServer_Evict) isFromServer_Body() {}
 
 func (*FromServer_Guarantees) isFromServer_Body() {}
 
+func (*FromServer_Shed) isFromServer_Body() {}
+
+func (*FromServer_WantedDisk) isFromServer_Body() {}
+
 // Guarantees lists how many executions of each run on a node, running or queued, the guarantees of their namespaces cover. The node
 // stops other executions in order until the queued ones fit, and reports them as preempted. Level 8.
 type Guarantees struct {
@@ -2536,7 +2731,7 @@ type Guarantees struct {
 
 func (x *Guarantees) Reset() {
 	*x = Guarantees{}
-	mi := &file_wire_proto_msgTypes[26]
+	mi := &file_wire_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +2743,7 @@ func (x *Guarantees) String() string {
 func (*Guarantees) ProtoMessage() {}
 
 func (x *Guarantees) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[26]
+	mi := &file_wire_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +2756,7 @@ func (x *Guarantees) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guarantees.ProtoReflect.Descriptor instead.
 func (*Guarantees) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{26}
+	return file_wire_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Guarantees) GetRuns() []*Guarantees_Run {
@@ -2581,7 +2776,7 @@ type Evict struct {
 
 func (x *Evict) Reset() {
 	*x = Evict{}
-	mi := &file_wire_proto_msgTypes[27]
+	mi := &file_wire_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2788,7 @@ func (x *Evict) String() string {
 func (*Evict) ProtoMessage() {}
 
 func (x *Evict) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[27]
+	mi := &file_wire_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2801,7 @@ func (x *Evict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evict.ProtoReflect.Descriptor instead.
 func (*Evict) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{27}
+	return file_wire_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Evict) GetRun() string {
@@ -2630,7 +2825,7 @@ type Expected struct {
 
 func (x *Expected) Reset() {
 	*x = Expected{}
-	mi := &file_wire_proto_msgTypes[28]
+	mi := &file_wire_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2837,7 @@ func (x *Expected) String() string {
 func (*Expected) ProtoMessage() {}
 
 func (x *Expected) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[28]
+	mi := &file_wire_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2850,7 @@ func (x *Expected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expected.ProtoReflect.Descriptor instead.
 func (*Expected) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{28}
+	return file_wire_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Expected) GetOutputs() *Executions {
@@ -2699,13 +2894,15 @@ type Fetch struct {
 	MergeAttempt  uint32                 `protobuf:"varint,7,opt,name=merge_attempt,json=mergeAttempt,proto3" json:"merge_attempt,omitempty"` // not 0: copy the merged manifest of this attempt too
 	MergedDigest  []byte                 `protobuf:"bytes,8,opt,name=merged_digest,json=mergedDigest,proto3" json:"merged_digest,omitempty"`  // its sha256
 	Bucket        *Bucket                `protobuf:"bytes,9,opt,name=bucket,proto3" json:"bucket,omitempty"`                                  // of a run with direct uploads
+	Pull          bool                   `protobuf:"varint,10,opt,name=pull,proto3" json:"pull,omitempty"`                                    // both nodes are at level 23: use Nodes.Pull, and keep to the limit of the disk
+	IsRepair      bool                   `protobuf:"varint,11,opt,name=is_repair,json=isRepair,proto3" json:"is_repair,omitempty"`            // nothing waits for it, so it leaves more of the disk free
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Fetch) Reset() {
 	*x = Fetch{}
-	mi := &file_wire_proto_msgTypes[29]
+	mi := &file_wire_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2717,7 +2914,7 @@ func (x *Fetch) String() string {
 func (*Fetch) ProtoMessage() {}
 
 func (x *Fetch) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[29]
+	mi := &file_wire_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2730,7 +2927,7 @@ func (x *Fetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetch.ProtoReflect.Descriptor instead.
 func (*Fetch) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{29}
+	return file_wire_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Fetch) GetId() uint64 {
@@ -2796,6 +2993,20 @@ func (x *Fetch) GetBucket() *Bucket {
 	return nil
 }
 
+func (x *Fetch) GetPull() bool {
+	if x != nil {
+		return x.Pull
+	}
+	return false
+}
+
+func (x *Fetch) GetIsRepair() bool {
+	if x != nil {
+		return x.IsRepair
+	}
+	return false
+}
+
 // Welcome responds to Hello. Executions that it does not list stay as they are.
 type Welcome struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -2813,7 +3024,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_wire_proto_msgTypes[30]
+	mi := &file_wire_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +3036,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[30]
+	mi := &file_wire_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +3049,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{30}
+	return file_wire_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Welcome) GetTerm() uint64 {
@@ -2906,7 +3117,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_wire_proto_msgTypes[31]
+	mi := &file_wire_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +3129,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[31]
+	mi := &file_wire_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +3142,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{31}
+	return file_wire_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Lease) GetSequence() uint64 {
@@ -2974,7 +3185,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_wire_proto_msgTypes[32]
+	mi := &file_wire_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2986,7 +3197,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[32]
+	mi := &file_wire_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2999,7 +3210,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{32}
+	return file_wire_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TakeBack) GetId() uint64 {
@@ -3058,7 +3269,7 @@ type RunSpec struct {
 
 func (x *RunSpec) Reset() {
 	*x = RunSpec{}
-	mi := &file_wire_proto_msgTypes[33]
+	mi := &file_wire_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3281,7 @@ func (x *RunSpec) String() string {
 func (*RunSpec) ProtoMessage() {}
 
 func (x *RunSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[33]
+	mi := &file_wire_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3294,7 @@ func (x *RunSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSpec.ProtoReflect.Descriptor instead.
 func (*RunSpec) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{33}
+	return file_wire_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RunSpec) GetRun() string {
@@ -3224,7 +3435,7 @@ type RunEnd struct {
 
 func (x *RunEnd) Reset() {
 	*x = RunEnd{}
-	mi := &file_wire_proto_msgTypes[34]
+	mi := &file_wire_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3447,7 @@ func (x *RunEnd) String() string {
 func (*RunEnd) ProtoMessage() {}
 
 func (x *RunEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[34]
+	mi := &file_wire_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3460,7 @@ func (x *RunEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
 func (*RunEnd) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{34}
+	return file_wire_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RunEnd) GetRun() string {
@@ -3325,7 +3536,7 @@ type ManifestChunk struct {
 
 func (x *ManifestChunk) Reset() {
 	*x = ManifestChunk{}
-	mi := &file_wire_proto_msgTypes[35]
+	mi := &file_wire_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3337,7 +3548,7 @@ func (x *ManifestChunk) String() string {
 func (*ManifestChunk) ProtoMessage() {}
 
 func (x *ManifestChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[35]
+	mi := &file_wire_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3350,7 +3561,7 @@ func (x *ManifestChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestChunk.ProtoReflect.Descriptor instead.
 func (*ManifestChunk) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{35}
+	return file_wire_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ManifestChunk) GetRun() string {
@@ -3432,7 +3643,7 @@ type ManifestSeal struct {
 
 func (x *ManifestSeal) Reset() {
 	*x = ManifestSeal{}
-	mi := &file_wire_proto_msgTypes[36]
+	mi := &file_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3444,7 +3655,7 @@ func (x *ManifestSeal) String() string {
 func (*ManifestSeal) ProtoMessage() {}
 
 func (x *ManifestSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[36]
+	mi := &file_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3457,7 +3668,7 @@ func (x *ManifestSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestSeal.ProtoReflect.Descriptor instead.
 func (*ManifestSeal) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{36}
+	return file_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ManifestSeal) GetRun() string {
@@ -3565,7 +3776,7 @@ type PutManifestRequest struct {
 
 func (x *PutManifestRequest) Reset() {
 	*x = PutManifestRequest{}
-	mi := &file_wire_proto_msgTypes[37]
+	mi := &file_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3788,7 @@ func (x *PutManifestRequest) String() string {
 func (*PutManifestRequest) ProtoMessage() {}
 
 func (x *PutManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[37]
+	mi := &file_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3801,7 @@ func (x *PutManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutManifestRequest.ProtoReflect.Descriptor instead.
 func (*PutManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{37}
+	return file_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PutManifestRequest) GetBody() isPutManifestRequest_Body {
@@ -3652,7 +3863,7 @@ type Locality struct {
 
 func (x *Locality) Reset() {
 	*x = Locality{}
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3664,7 +3875,7 @@ func (x *Locality) String() string {
 func (*Locality) ProtoMessage() {}
 
 func (x *Locality) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3677,7 +3888,7 @@ func (x *Locality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locality.ProtoReflect.Descriptor instead.
 func (*Locality) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{38}
+	return file_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Locality) GetNodes() []string {
@@ -3705,7 +3916,7 @@ type PutManifestResponse struct {
 
 func (x *PutManifestResponse) Reset() {
 	*x = PutManifestResponse{}
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +3928,7 @@ func (x *PutManifestResponse) String() string {
 func (*PutManifestResponse) ProtoMessage() {}
 
 func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +3941,7 @@ func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutManifestResponse.ProtoReflect.Descriptor instead.
 func (*PutManifestResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{39}
+	return file_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PutManifestResponse) GetContiguous() uint32 {
@@ -3759,7 +3970,7 @@ type ReadManifestRequest struct {
 
 func (x *ReadManifestRequest) Reset() {
 	*x = ReadManifestRequest{}
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3771,7 +3982,7 @@ func (x *ReadManifestRequest) String() string {
 func (*ReadManifestRequest) ProtoMessage() {}
 
 func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3784,7 +3995,7 @@ func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadManifestRequest.ProtoReflect.Descriptor instead.
 func (*ReadManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{40}
+	return file_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReadManifestRequest) GetRun() string {
@@ -3839,7 +4050,7 @@ type DataClaims struct {
 
 func (x *DataClaims) Reset() {
 	*x = DataClaims{}
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +4062,7 @@ func (x *DataClaims) String() string {
 func (*DataClaims) ProtoMessage() {}
 
 func (x *DataClaims) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +4075,7 @@ func (x *DataClaims) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataClaims.ProtoReflect.Descriptor instead.
 func (*DataClaims) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{41}
+	return file_wire_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DataClaims) GetRun() string {
@@ -3963,7 +4174,7 @@ type Bucket struct {
 
 func (x *Bucket) Reset() {
 	*x = Bucket{}
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3975,7 +4186,7 @@ func (x *Bucket) String() string {
 func (*Bucket) ProtoMessage() {}
 
 func (x *Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3988,7 +4199,7 @@ func (x *Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bucket.ProtoReflect.Descriptor instead.
 func (*Bucket) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{42}
+	return file_wire_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Bucket) GetUrl() string {
@@ -4026,7 +4237,7 @@ type PlaceRequest struct {
 
 func (x *PlaceRequest) Reset() {
 	*x = PlaceRequest{}
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4038,7 +4249,7 @@ func (x *PlaceRequest) String() string {
 func (*PlaceRequest) ProtoMessage() {}
 
 func (x *PlaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4051,7 +4262,7 @@ func (x *PlaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceRequest.ProtoReflect.Descriptor instead.
 func (*PlaceRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{43}
+	return file_wire_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PlaceRequest) GetRun() string {
@@ -4097,7 +4308,7 @@ type PlaceReply struct {
 
 func (x *PlaceReply) Reset() {
 	*x = PlaceReply{}
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4320,7 @@ func (x *PlaceReply) String() string {
 func (*PlaceReply) ProtoMessage() {}
 
 func (x *PlaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4333,7 @@ func (x *PlaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReply.ProtoReflect.Descriptor instead.
 func (*PlaceReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{44}
+	return file_wire_proto_rawDescGZIP(), []int{46}
 }
 
 type ProbeRequest struct {
@@ -4134,7 +4345,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4146,7 +4357,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4159,7 +4370,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{45}
+	return file_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ProbeRequest) GetRun() string {
@@ -4180,7 +4391,7 @@ type ProbeReply struct {
 
 func (x *ProbeReply) Reset() {
 	*x = ProbeReply{}
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4403,7 @@ func (x *ProbeReply) String() string {
 func (*ProbeReply) ProtoMessage() {}
 
 func (x *ProbeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4416,7 @@ func (x *ProbeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeReply.ProtoReflect.Descriptor instead.
 func (*ProbeReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{46}
+	return file_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ProbeReply) GetUpload() string {
@@ -4238,7 +4449,7 @@ type ReadOutputsRequest struct {
 
 func (x *ReadOutputsRequest) Reset() {
 	*x = ReadOutputsRequest{}
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4461,7 @@ func (x *ReadOutputsRequest) String() string {
 func (*ReadOutputsRequest) ProtoMessage() {}
 
 func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4474,7 @@ func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputsRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{47}
+	return file_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReadOutputsRequest) GetRun() string {
@@ -4362,7 +4573,7 @@ type Outputs struct {
 
 func (x *Outputs) Reset() {
 	*x = Outputs{}
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4585,7 @@ func (x *Outputs) String() string {
 func (*Outputs) ProtoMessage() {}
 
 func (x *Outputs) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4598,7 @@ func (x *Outputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outputs.ProtoReflect.Descriptor instead.
 func (*Outputs) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{48}
+	return file_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Outputs) GetPartition() []uint32 {
@@ -4570,7 +4781,7 @@ type HomeInput struct {
 
 func (x *HomeInput) Reset() {
 	*x = HomeInput{}
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4582,7 +4793,7 @@ func (x *HomeInput) String() string {
 func (*HomeInput) ProtoMessage() {}
 
 func (x *HomeInput) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4595,7 +4806,7 @@ func (x *HomeInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HomeInput.ProtoReflect.Descriptor instead.
 func (*HomeInput) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{49}
+	return file_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *HomeInput) GetRun() string {
@@ -4666,7 +4877,7 @@ type WholePart struct {
 
 func (x *WholePart) Reset() {
 	*x = WholePart{}
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4678,7 +4889,7 @@ func (x *WholePart) String() string {
 func (*WholePart) ProtoMessage() {}
 
 func (x *WholePart) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4691,7 +4902,7 @@ func (x *WholePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WholePart.ProtoReflect.Descriptor instead.
 func (*WholePart) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{50}
+	return file_wire_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *WholePart) GetOffset() uint64 {
@@ -4727,7 +4938,7 @@ type MergeReport struct {
 
 func (x *MergeReport) Reset() {
 	*x = MergeReport{}
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4739,7 +4950,7 @@ func (x *MergeReport) String() string {
 func (*MergeReport) ProtoMessage() {}
 
 func (x *MergeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4752,7 +4963,7 @@ func (x *MergeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeReport.ProtoReflect.Descriptor instead.
 func (*MergeReport) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{51}
+	return file_wire_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *MergeReport) GetAttempt() *ReadOutputsRequest {
@@ -4786,7 +4997,7 @@ type NodeError struct {
 
 func (x *NodeError) Reset() {
 	*x = NodeError{}
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4798,7 +5009,7 @@ func (x *NodeError) String() string {
 func (*NodeError) ProtoMessage() {}
 
 func (x *NodeError) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4811,7 +5022,7 @@ func (x *NodeError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeError.ProtoReflect.Descriptor instead.
 func (*NodeError) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{52}
+	return file_wire_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *NodeError) GetNode() string {
@@ -4836,7 +5047,7 @@ type MergeReportReply struct {
 
 func (x *MergeReportReply) Reset() {
 	*x = MergeReportReply{}
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4848,7 +5059,7 @@ func (x *MergeReportReply) String() string {
 func (*MergeReportReply) ProtoMessage() {}
 
 func (x *MergeReportReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4861,7 +5072,7 @@ func (x *MergeReportReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeReportReply.ProtoReflect.Descriptor instead.
 func (*MergeReportReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{53}
+	return file_wire_proto_rawDescGZIP(), []int{55}
 }
 
 type SealResultRequest struct {
@@ -4882,7 +5093,7 @@ type SealResultRequest struct {
 
 func (x *SealResultRequest) Reset() {
 	*x = SealResultRequest{}
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4894,7 +5105,7 @@ func (x *SealResultRequest) String() string {
 func (*SealResultRequest) ProtoMessage() {}
 
 func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4907,7 +5118,7 @@ func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultRequest.ProtoReflect.Descriptor instead.
 func (*SealResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{54}
+	return file_wire_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SealResultRequest) GetRun() string {
@@ -4989,7 +5200,7 @@ type SealResultResponse struct {
 
 func (x *SealResultResponse) Reset() {
 	*x = SealResultResponse{}
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5001,7 +5212,7 @@ func (x *SealResultResponse) String() string {
 func (*SealResultResponse) ProtoMessage() {}
 
 func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5014,7 +5225,7 @@ func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultResponse.ProtoReflect.Descriptor instead.
 func (*SealResultResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{55}
+	return file_wire_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SealResultResponse) GetVerdict() Verdict {
@@ -5036,7 +5247,7 @@ type ReadSecretsRequest struct {
 
 func (x *ReadSecretsRequest) Reset() {
 	*x = ReadSecretsRequest{}
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5048,7 +5259,7 @@ func (x *ReadSecretsRequest) String() string {
 func (*ReadSecretsRequest) ProtoMessage() {}
 
 func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5061,7 +5272,7 @@ func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ReadSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{56}
+	return file_wire_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReadSecretsRequest) GetRun() string {
@@ -5094,7 +5305,7 @@ type ReadSecretsResponse struct {
 
 func (x *ReadSecretsResponse) Reset() {
 	*x = ReadSecretsResponse{}
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5106,7 +5317,7 @@ func (x *ReadSecretsResponse) String() string {
 func (*ReadSecretsResponse) ProtoMessage() {}
 
 func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5119,7 +5330,7 @@ func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ReadSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{57}
+	return file_wire_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReadSecretsResponse) GetSecrets() []*SecretValue {
@@ -5141,7 +5352,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5153,7 +5364,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5166,7 +5377,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{58}
+	return file_wire_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SecretValue) GetName() string {
@@ -5204,7 +5415,7 @@ type FindHolderRequest struct {
 
 func (x *FindHolderRequest) Reset() {
 	*x = FindHolderRequest{}
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5216,7 +5427,7 @@ func (x *FindHolderRequest) String() string {
 func (*FindHolderRequest) ProtoMessage() {}
 
 func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5229,7 +5440,7 @@ func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderRequest.ProtoReflect.Descriptor instead.
 func (*FindHolderRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{59}
+	return file_wire_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FindHolderRequest) GetNode() string {
@@ -5278,7 +5489,7 @@ type FindHolderResponse struct {
 
 func (x *FindHolderResponse) Reset() {
 	*x = FindHolderResponse{}
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5290,7 +5501,7 @@ func (x *FindHolderResponse) String() string {
 func (*FindHolderResponse) ProtoMessage() {}
 
 func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5303,7 +5514,7 @@ func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderResponse.ProtoReflect.Descriptor instead.
 func (*FindHolderResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{60}
+	return file_wire_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FindHolderResponse) GetValid() *Executions {
@@ -5340,7 +5551,7 @@ type FindCheckpointRequest struct {
 
 func (x *FindCheckpointRequest) Reset() {
 	*x = FindCheckpointRequest{}
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +5563,7 @@ func (x *FindCheckpointRequest) String() string {
 func (*FindCheckpointRequest) ProtoMessage() {}
 
 func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +5576,7 @@ func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*FindCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{61}
+	return file_wire_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FindCheckpointRequest) GetRun() string {
@@ -5408,7 +5619,7 @@ type FindCheckpointResponse struct {
 
 func (x *FindCheckpointResponse) Reset() {
 	*x = FindCheckpointResponse{}
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5420,7 +5631,7 @@ func (x *FindCheckpointResponse) String() string {
 func (*FindCheckpointResponse) ProtoMessage() {}
 
 func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5433,7 +5644,7 @@ func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*FindCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{62}
+	return file_wire_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FindCheckpointResponse) GetAttempt() uint32 {
@@ -5476,7 +5687,7 @@ type DrainSelfRequest struct {
 
 func (x *DrainSelfRequest) Reset() {
 	*x = DrainSelfRequest{}
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5488,7 +5699,7 @@ func (x *DrainSelfRequest) String() string {
 func (*DrainSelfRequest) ProtoMessage() {}
 
 func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5501,7 +5712,7 @@ func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfRequest.ProtoReflect.Descriptor instead.
 func (*DrainSelfRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{63}
+	return file_wire_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DrainSelfRequest) GetNode() string {
@@ -5538,7 +5749,7 @@ type DrainSelfResponse struct {
 
 func (x *DrainSelfResponse) Reset() {
 	*x = DrainSelfResponse{}
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5550,7 +5761,7 @@ func (x *DrainSelfResponse) String() string {
 func (*DrainSelfResponse) ProtoMessage() {}
 
 func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5563,7 +5774,7 @@ func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfResponse.ProtoReflect.Descriptor instead.
 func (*DrainSelfResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{64}
+	return file_wire_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DrainSelfResponse) GetDraining() bool {
@@ -5609,7 +5820,7 @@ type LeaderTermRequest struct {
 
 func (x *LeaderTermRequest) Reset() {
 	*x = LeaderTermRequest{}
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5621,7 +5832,7 @@ func (x *LeaderTermRequest) String() string {
 func (*LeaderTermRequest) ProtoMessage() {}
 
 func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5634,7 +5845,7 @@ func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermRequest.ProtoReflect.Descriptor instead.
 func (*LeaderTermRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{65}
+	return file_wire_proto_rawDescGZIP(), []int{67}
 }
 
 // LeaderTermResponse has the term of the leader that a server knows, or 0 if it knows none.
@@ -5647,7 +5858,7 @@ type LeaderTermResponse struct {
 
 func (x *LeaderTermResponse) Reset() {
 	*x = LeaderTermResponse{}
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5659,7 +5870,7 @@ func (x *LeaderTermResponse) String() string {
 func (*LeaderTermResponse) ProtoMessage() {}
 
 func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5672,7 +5883,7 @@ func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermResponse.ProtoReflect.Descriptor instead.
 func (*LeaderTermResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{66}
+	return file_wire_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LeaderTermResponse) GetTerm() uint64 {
@@ -5699,7 +5910,7 @@ type PreviewRequest struct {
 
 func (x *PreviewRequest) Reset() {
 	*x = PreviewRequest{}
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5711,7 +5922,7 @@ func (x *PreviewRequest) String() string {
 func (*PreviewRequest) ProtoMessage() {}
 
 func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5724,7 +5935,7 @@ func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewRequest.ProtoReflect.Descriptor instead.
 func (*PreviewRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{67}
+	return file_wire_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PreviewRequest) GetJobJson() []byte {
@@ -5806,7 +6017,7 @@ type PreviewReply struct {
 
 func (x *PreviewReply) Reset() {
 	*x = PreviewReply{}
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5818,7 +6029,7 @@ func (x *PreviewReply) String() string {
 func (*PreviewReply) ProtoMessage() {}
 
 func (x *PreviewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5831,7 +6042,7 @@ func (x *PreviewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReply.ProtoReflect.Descriptor instead.
 func (*PreviewReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{68}
+	return file_wire_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *PreviewReply) GetBody() isPreviewReply_Body {
@@ -5920,7 +6131,7 @@ type PreviewTotal struct {
 
 func (x *PreviewTotal) Reset() {
 	*x = PreviewTotal{}
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5932,7 +6143,7 @@ func (x *PreviewTotal) String() string {
 func (*PreviewTotal) ProtoMessage() {}
 
 func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5945,7 +6156,7 @@ func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewTotal.ProtoReflect.Descriptor instead.
 func (*PreviewTotal) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{69}
+	return file_wire_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PreviewTotal) GetPartitions() uint32 {
@@ -6010,7 +6221,7 @@ type CheckoutRequest struct {
 
 func (x *CheckoutRequest) Reset() {
 	*x = CheckoutRequest{}
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6022,7 +6233,7 @@ func (x *CheckoutRequest) String() string {
 func (*CheckoutRequest) ProtoMessage() {}
 
 func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6035,7 +6246,7 @@ func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutRequest.ProtoReflect.Descriptor instead.
 func (*CheckoutRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{70}
+	return file_wire_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CheckoutRequest) GetPartitionJson() []byte {
@@ -6080,7 +6291,7 @@ type SurveyRequest struct {
 
 func (x *SurveyRequest) Reset() {
 	*x = SurveyRequest{}
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6092,7 +6303,7 @@ func (x *SurveyRequest) String() string {
 func (*SurveyRequest) ProtoMessage() {}
 
 func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6105,7 +6316,7 @@ func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyRequest.ProtoReflect.Descriptor instead.
 func (*SurveyRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{71}
+	return file_wire_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SurveyRequest) GetJobJson() []byte {
@@ -6155,7 +6366,7 @@ type SurveyReply struct {
 
 func (x *SurveyReply) Reset() {
 	*x = SurveyReply{}
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6167,7 +6378,7 @@ func (x *SurveyReply) String() string {
 func (*SurveyReply) ProtoMessage() {}
 
 func (x *SurveyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6180,7 +6391,7 @@ func (x *SurveyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyReply.ProtoReflect.Descriptor instead.
 func (*SurveyReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{72}
+	return file_wire_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SurveyReply) GetDigest() [][]byte {
@@ -6219,7 +6430,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6231,7 +6442,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6244,7 +6455,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{73}
+	return file_wire_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReadLogRequest) GetRun() string {
@@ -6309,7 +6520,7 @@ type LogPiece struct {
 
 func (x *LogPiece) Reset() {
 	*x = LogPiece{}
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6321,7 +6532,7 @@ func (x *LogPiece) String() string {
 func (*LogPiece) ProtoMessage() {}
 
 func (x *LogPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6334,7 +6545,7 @@ func (x *LogPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPiece.ProtoReflect.Descriptor instead.
 func (*LogPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{74}
+	return file_wire_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *LogPiece) GetOffset() uint64 {
@@ -6381,7 +6592,7 @@ type ReadRecordsRequest struct {
 
 func (x *ReadRecordsRequest) Reset() {
 	*x = ReadRecordsRequest{}
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6393,7 +6604,7 @@ func (x *ReadRecordsRequest) String() string {
 func (*ReadRecordsRequest) ProtoMessage() {}
 
 func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6406,7 +6617,7 @@ func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{75}
+	return file_wire_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ReadRecordsRequest) GetRun() string {
@@ -6491,7 +6702,7 @@ type ReadRecordsReply struct {
 
 func (x *ReadRecordsReply) Reset() {
 	*x = ReadRecordsReply{}
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6503,7 +6714,7 @@ func (x *ReadRecordsReply) String() string {
 func (*ReadRecordsReply) ProtoMessage() {}
 
 func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6516,7 +6727,7 @@ func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsReply.ProtoReflect.Descriptor instead.
 func (*ReadRecordsReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{76}
+	return file_wire_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ReadRecordsReply) GetPartition() uint32 {
@@ -6684,7 +6895,7 @@ type ReadTriesRequest struct {
 
 func (x *ReadTriesRequest) Reset() {
 	*x = ReadTriesRequest{}
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6696,7 +6907,7 @@ func (x *ReadTriesRequest) String() string {
 func (*ReadTriesRequest) ProtoMessage() {}
 
 func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6709,7 +6920,7 @@ func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesRequest.ProtoReflect.Descriptor instead.
 func (*ReadTriesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{77}
+	return file_wire_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ReadTriesRequest) GetRun() string {
@@ -6735,7 +6946,7 @@ type ReadTriesReply struct {
 
 func (x *ReadTriesReply) Reset() {
 	*x = ReadTriesReply{}
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6747,7 +6958,7 @@ func (x *ReadTriesReply) String() string {
 func (*ReadTriesReply) ProtoMessage() {}
 
 func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6760,7 +6971,7 @@ func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesReply.ProtoReflect.Descriptor instead.
 func (*ReadTriesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{78}
+	return file_wire_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReadTriesReply) GetTries() []*Try {
@@ -6790,7 +7001,7 @@ type Try struct {
 
 func (x *Try) Reset() {
 	*x = Try{}
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6802,7 +7013,7 @@ func (x *Try) String() string {
 func (*Try) ProtoMessage() {}
 
 func (x *Try) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6815,7 +7026,7 @@ func (x *Try) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Try.ProtoReflect.Descriptor instead.
 func (*Try) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{79}
+	return file_wire_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Try) GetAttempt() uint32 {
@@ -6907,7 +7118,7 @@ type ReadFailedRequest struct {
 
 func (x *ReadFailedRequest) Reset() {
 	*x = ReadFailedRequest{}
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6919,7 +7130,7 @@ func (x *ReadFailedRequest) String() string {
 func (*ReadFailedRequest) ProtoMessage() {}
 
 func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6932,7 +7143,7 @@ func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFailedRequest.ProtoReflect.Descriptor instead.
 func (*ReadFailedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{80}
+	return file_wire_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ReadFailedRequest) GetRun() string {
@@ -6968,7 +7179,7 @@ type FailedOutput struct {
 
 func (x *FailedOutput) Reset() {
 	*x = FailedOutput{}
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6980,7 +7191,7 @@ func (x *FailedOutput) String() string {
 func (*FailedOutput) ProtoMessage() {}
 
 func (x *FailedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6993,7 +7204,7 @@ func (x *FailedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedOutput.ProtoReflect.Descriptor instead.
 func (*FailedOutput) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{81}
+	return file_wire_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *FailedOutput) GetPartition() uint32 {
@@ -7027,7 +7238,7 @@ type ReadGapsRequest struct {
 
 func (x *ReadGapsRequest) Reset() {
 	*x = ReadGapsRequest{}
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7039,7 +7250,7 @@ func (x *ReadGapsRequest) String() string {
 func (*ReadGapsRequest) ProtoMessage() {}
 
 func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7052,7 +7263,7 @@ func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadGapsRequest.ProtoReflect.Descriptor instead.
 func (*ReadGapsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{82}
+	return file_wire_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ReadGapsRequest) GetRun() string {
@@ -7076,7 +7287,7 @@ type Gaps struct {
 
 func (x *Gaps) Reset() {
 	*x = Gaps{}
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7088,7 +7299,7 @@ func (x *Gaps) String() string {
 func (*Gaps) ProtoMessage() {}
 
 func (x *Gaps) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7101,7 +7312,7 @@ func (x *Gaps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gaps.ProtoReflect.Descriptor instead.
 func (*Gaps) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{83}
+	return file_wire_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Gaps) GetPartition() []uint32 {
@@ -7152,7 +7363,7 @@ type CheckTracesRequest struct {
 
 func (x *CheckTracesRequest) Reset() {
 	*x = CheckTracesRequest{}
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7164,7 +7375,7 @@ func (x *CheckTracesRequest) String() string {
 func (*CheckTracesRequest) ProtoMessage() {}
 
 func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7177,7 +7388,7 @@ func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesRequest.ProtoReflect.Descriptor instead.
 func (*CheckTracesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{84}
+	return file_wire_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CheckTracesRequest) GetRuns() []string {
@@ -7219,7 +7430,7 @@ type HostTrace struct {
 
 func (x *HostTrace) Reset() {
 	*x = HostTrace{}
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7231,7 +7442,7 @@ func (x *HostTrace) String() string {
 func (*HostTrace) ProtoMessage() {}
 
 func (x *HostTrace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7244,7 +7455,7 @@ func (x *HostTrace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTrace.ProtoReflect.Descriptor instead.
 func (*HostTrace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{85}
+	return file_wire_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *HostTrace) GetHost() string {
@@ -7275,7 +7486,7 @@ type CheckTracesReply struct {
 
 func (x *CheckTracesReply) Reset() {
 	*x = CheckTracesReply{}
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7287,7 +7498,7 @@ func (x *CheckTracesReply) String() string {
 func (*CheckTracesReply) ProtoMessage() {}
 
 func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7300,7 +7511,7 @@ func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesReply.ProtoReflect.Descriptor instead.
 func (*CheckTracesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{86}
+	return file_wire_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CheckTracesReply) GetDifference() string {
@@ -7355,7 +7566,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7367,7 +7578,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7380,7 +7591,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{87}
+	return file_wire_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReadFileRequest) GetRun() string {
@@ -7458,7 +7669,7 @@ type FilePiece struct {
 
 func (x *FilePiece) Reset() {
 	*x = FilePiece{}
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7470,7 +7681,7 @@ func (x *FilePiece) String() string {
 func (*FilePiece) ProtoMessage() {}
 
 func (x *FilePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7483,7 +7694,7 @@ func (x *FilePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilePiece.ProtoReflect.Descriptor instead.
 func (*FilePiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{88}
+	return file_wire_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *FilePiece) GetData() []byte {
@@ -7511,14 +7722,15 @@ type ReadResultRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	MergeAttempt  uint32                 `protobuf:"varint,2,opt,name=merge_attempt,json=mergeAttempt,proto3" json:"merge_attempt,omitempty"`
-	Paths         *ResultPaths           `protobuf:"bytes,3,opt,name=paths,proto3" json:"paths,omitempty"` // the wanted lines; earlier versions send all
+	Paths         *ResultPaths           `protobuf:"bytes,3,opt,name=paths,proto3" json:"paths,omitempty"`   // the wanted lines; earlier versions send all
+	Digest        []byte                 `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"` // if set, the node verifies a whole manifest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadResultRequest) Reset() {
 	*x = ReadResultRequest{}
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7530,7 +7742,7 @@ func (x *ReadResultRequest) String() string {
 func (*ReadResultRequest) ProtoMessage() {}
 
 func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7543,7 +7755,7 @@ func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResultRequest.ProtoReflect.Descriptor instead.
 func (*ReadResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{89}
+	return file_wire_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ReadResultRequest) GetRun() string {
@@ -7567,6 +7779,13 @@ func (x *ReadResultRequest) GetPaths() *ResultPaths {
 	return nil
 }
 
+func (x *ReadResultRequest) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
 // ResultPaths is a range of the files of an output, bytewise by path.
 type ResultPaths struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7579,7 +7798,7 @@ type ResultPaths struct {
 
 func (x *ResultPaths) Reset() {
 	*x = ResultPaths{}
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7591,7 +7810,7 @@ func (x *ResultPaths) String() string {
 func (*ResultPaths) ProtoMessage() {}
 
 func (x *ResultPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7604,7 +7823,7 @@ func (x *ResultPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPaths.ProtoReflect.Descriptor instead.
 func (*ResultPaths) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{90}
+	return file_wire_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ResultPaths) GetOutput() string {
@@ -7638,7 +7857,7 @@ type ResultPiece struct {
 
 func (x *ResultPiece) Reset() {
 	*x = ResultPiece{}
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7650,7 +7869,7 @@ func (x *ResultPiece) String() string {
 func (*ResultPiece) ProtoMessage() {}
 
 func (x *ResultPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7663,7 +7882,7 @@ func (x *ResultPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPiece.ProtoReflect.Descriptor instead.
 func (*ResultPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{91}
+	return file_wire_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ResultPiece) GetData() []byte {
@@ -7687,7 +7906,7 @@ type PackPiece struct {
 
 func (x *PackPiece) Reset() {
 	*x = PackPiece{}
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7699,7 +7918,7 @@ func (x *PackPiece) String() string {
 func (*PackPiece) ProtoMessage() {}
 
 func (x *PackPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7712,7 +7931,7 @@ func (x *PackPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackPiece.ProtoReflect.Descriptor instead.
 func (*PackPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{92}
+	return file_wire_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PackPiece) GetData() []byte {
@@ -7753,7 +7972,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7765,7 +7984,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7778,7 +7997,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{93}
+	return file_wire_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *PutPackReply) GetOutputDigest() []byte {
@@ -7796,7 +8015,7 @@ type SpaceRequest struct {
 
 func (x *SpaceRequest) Reset() {
 	*x = SpaceRequest{}
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7808,7 +8027,7 @@ func (x *SpaceRequest) String() string {
 func (*SpaceRequest) ProtoMessage() {}
 
 func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7821,7 +8040,7 @@ func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceRequest.ProtoReflect.Descriptor instead.
 func (*SpaceRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{94}
+	return file_wire_proto_rawDescGZIP(), []int{96}
 }
 
 type SpaceReply struct {
@@ -7833,7 +8052,7 @@ type SpaceReply struct {
 
 func (x *SpaceReply) Reset() {
 	*x = SpaceReply{}
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7845,7 +8064,7 @@ func (x *SpaceReply) String() string {
 func (*SpaceReply) ProtoMessage() {}
 
 func (x *SpaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7858,7 +8077,7 @@ func (x *SpaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceReply.ProtoReflect.Descriptor instead.
 func (*SpaceReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{95}
+	return file_wire_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SpaceReply) GetBytes() uint64 {
@@ -7884,7 +8103,7 @@ type PushRequest struct {
 
 func (x *PushRequest) Reset() {
 	*x = PushRequest{}
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7896,7 +8115,7 @@ func (x *PushRequest) String() string {
 func (*PushRequest) ProtoMessage() {}
 
 func (x *PushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7909,7 +8128,7 @@ func (x *PushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushRequest.ProtoReflect.Descriptor instead.
 func (*PushRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{96}
+	return file_wire_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PushRequest) GetRun() string {
@@ -7959,7 +8178,7 @@ type PushReply struct {
 
 func (x *PushReply) Reset() {
 	*x = PushReply{}
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7971,7 +8190,7 @@ func (x *PushReply) String() string {
 func (*PushReply) ProtoMessage() {}
 
 func (x *PushReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7984,7 +8203,7 @@ func (x *PushReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushReply.ProtoReflect.Descriptor instead.
 func (*PushReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{97}
+	return file_wire_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PushReply) GetAnswers() *Answers {
@@ -8025,7 +8244,7 @@ type PublishRequest struct {
 
 func (x *PublishRequest) Reset() {
 	*x = PublishRequest{}
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8037,7 +8256,7 @@ func (x *PublishRequest) String() string {
 func (*PublishRequest) ProtoMessage() {}
 
 func (x *PublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8050,7 +8269,7 @@ func (x *PublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishRequest.ProtoReflect.Descriptor instead.
 func (*PublishRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{98}
+	return file_wire_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PublishRequest) GetProbe() string {
@@ -8112,7 +8331,7 @@ type PublishReply struct {
 
 func (x *PublishReply) Reset() {
 	*x = PublishReply{}
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8124,7 +8343,7 @@ func (x *PublishReply) String() string {
 func (*PublishReply) ProtoMessage() {}
 
 func (x *PublishReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8137,7 +8356,7 @@ func (x *PublishReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishReply.ProtoReflect.Descriptor instead.
 func (*PublishReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{99}
+	return file_wire_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PublishReply) GetId() uint32 {
@@ -8162,7 +8381,7 @@ type SwarmRequest struct {
 
 func (x *SwarmRequest) Reset() {
 	*x = SwarmRequest{}
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8174,7 +8393,7 @@ func (x *SwarmRequest) String() string {
 func (*SwarmRequest) ProtoMessage() {}
 
 func (x *SwarmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8187,7 +8406,7 @@ func (x *SwarmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmRequest.ProtoReflect.Descriptor instead.
 func (*SwarmRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{100}
+	return file_wire_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SwarmRequest) GetBody() isSwarmRequest_Body {
@@ -8257,7 +8476,7 @@ type SwarmFile struct {
 
 func (x *SwarmFile) Reset() {
 	*x = SwarmFile{}
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8269,7 +8488,7 @@ func (x *SwarmFile) String() string {
 func (*SwarmFile) ProtoMessage() {}
 
 func (x *SwarmFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8282,7 +8501,7 @@ func (x *SwarmFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmFile.ProtoReflect.Descriptor instead.
 func (*SwarmFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{101}
+	return file_wire_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SwarmFile) GetRun() string {
@@ -8316,7 +8535,7 @@ type SwarmJoin struct {
 
 func (x *SwarmJoin) Reset() {
 	*x = SwarmJoin{}
-	mi := &file_wire_proto_msgTypes[102]
+	mi := &file_wire_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8328,7 +8547,7 @@ func (x *SwarmJoin) String() string {
 func (*SwarmJoin) ProtoMessage() {}
 
 func (x *SwarmJoin) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[102]
+	mi := &file_wire_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8341,7 +8560,7 @@ func (x *SwarmJoin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmJoin.ProtoReflect.Descriptor instead.
 func (*SwarmJoin) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{102}
+	return file_wire_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SwarmJoin) GetStored() []uint32 {
@@ -8369,7 +8588,7 @@ type SwarmDone struct {
 
 func (x *SwarmDone) Reset() {
 	*x = SwarmDone{}
-	mi := &file_wire_proto_msgTypes[103]
+	mi := &file_wire_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8381,7 +8600,7 @@ func (x *SwarmDone) String() string {
 func (*SwarmDone) ProtoMessage() {}
 
 func (x *SwarmDone) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[103]
+	mi := &file_wire_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8394,7 +8613,7 @@ func (x *SwarmDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmDone.ProtoReflect.Descriptor instead.
 func (*SwarmDone) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{103}
+	return file_wire_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SwarmDone) GetFirst() uint32 {
@@ -8424,7 +8643,7 @@ type SwarmOrder struct {
 
 func (x *SwarmOrder) Reset() {
 	*x = SwarmOrder{}
-	mi := &file_wire_proto_msgTypes[104]
+	mi := &file_wire_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8436,7 +8655,7 @@ func (x *SwarmOrder) String() string {
 func (*SwarmOrder) ProtoMessage() {}
 
 func (x *SwarmOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[104]
+	mi := &file_wire_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8449,7 +8668,7 @@ func (x *SwarmOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmOrder.ProtoReflect.Descriptor instead.
 func (*SwarmOrder) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{104}
+	return file_wire_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SwarmOrder) GetFirst() uint32 {
@@ -8493,7 +8712,7 @@ type ReadSharedRequest struct {
 
 func (x *ReadSharedRequest) Reset() {
 	*x = ReadSharedRequest{}
-	mi := &file_wire_proto_msgTypes[105]
+	mi := &file_wire_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8505,7 +8724,7 @@ func (x *ReadSharedRequest) String() string {
 func (*ReadSharedRequest) ProtoMessage() {}
 
 func (x *ReadSharedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[105]
+	mi := &file_wire_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8518,7 +8737,7 @@ func (x *ReadSharedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSharedRequest.ProtoReflect.Descriptor instead.
 func (*ReadSharedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{105}
+	return file_wire_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ReadSharedRequest) GetKey() []byte {
@@ -8562,7 +8781,7 @@ type KeyringRequest struct {
 
 func (x *KeyringRequest) Reset() {
 	*x = KeyringRequest{}
-	mi := &file_wire_proto_msgTypes[106]
+	mi := &file_wire_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8574,7 +8793,7 @@ func (x *KeyringRequest) String() string {
 func (*KeyringRequest) ProtoMessage() {}
 
 func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[106]
+	mi := &file_wire_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8587,7 +8806,7 @@ func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRequest.ProtoReflect.Descriptor instead.
 func (*KeyringRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{106}
+	return file_wire_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *KeyringRequest) GetOperation() string {
@@ -8622,7 +8841,7 @@ type KeyringResponse struct {
 
 func (x *KeyringResponse) Reset() {
 	*x = KeyringResponse{}
-	mi := &file_wire_proto_msgTypes[107]
+	mi := &file_wire_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8634,7 +8853,7 @@ func (x *KeyringResponse) String() string {
 func (*KeyringResponse) ProtoMessage() {}
 
 func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[107]
+	mi := &file_wire_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8647,7 +8866,7 @@ func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringResponse.ProtoReflect.Descriptor instead.
 func (*KeyringResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{107}
+	return file_wire_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *KeyringResponse) GetIds() []string {
@@ -8673,7 +8892,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_wire_proto_msgTypes[108]
+	mi := &file_wire_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8685,7 +8904,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[108]
+	mi := &file_wire_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8698,7 +8917,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{108}
+	return file_wire_proto_rawDescGZIP(), []int{110}
 }
 
 // StatsResponse is the state of a server's log.
@@ -8716,7 +8935,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_wire_proto_msgTypes[109]
+	mi := &file_wire_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8728,7 +8947,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[109]
+	mi := &file_wire_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8741,7 +8960,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{109}
+	return file_wire_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *StatsResponse) GetLastContactMs() int64 {
@@ -8796,7 +9015,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_wire_proto_msgTypes[110]
+	mi := &file_wire_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8808,7 +9027,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[110]
+	mi := &file_wire_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8821,7 +9040,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{110}
+	return file_wire_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *LeaveRequest) GetServer() string {
@@ -8839,7 +9058,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_wire_proto_msgTypes[111]
+	mi := &file_wire_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8851,7 +9070,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[111]
+	mi := &file_wire_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8864,7 +9083,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{111}
+	return file_wire_proto_rawDescGZIP(), []int{113}
 }
 
 // SharedPolicy, SharedNamespace and SharedToken are access rules that the regions of a federation share.
@@ -8879,7 +9098,7 @@ type SharedPolicy struct {
 
 func (x *SharedPolicy) Reset() {
 	*x = SharedPolicy{}
-	mi := &file_wire_proto_msgTypes[112]
+	mi := &file_wire_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8891,7 +9110,7 @@ func (x *SharedPolicy) String() string {
 func (*SharedPolicy) ProtoMessage() {}
 
 func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[112]
+	mi := &file_wire_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8904,7 +9123,7 @@ func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPolicy.ProtoReflect.Descriptor instead.
 func (*SharedPolicy) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{112}
+	return file_wire_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SharedPolicy) GetName() string {
@@ -8938,7 +9157,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_wire_proto_msgTypes[113]
+	mi := &file_wire_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8950,7 +9169,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[113]
+	mi := &file_wire_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8963,7 +9182,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{113}
+	return file_wire_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SharedNamespace) GetName() string {
@@ -8995,7 +9214,7 @@ type SharedToken struct {
 
 func (x *SharedToken) Reset() {
 	*x = SharedToken{}
-	mi := &file_wire_proto_msgTypes[114]
+	mi := &file_wire_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9007,7 +9226,7 @@ func (x *SharedToken) String() string {
 func (*SharedToken) ProtoMessage() {}
 
 func (x *SharedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[114]
+	mi := &file_wire_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9020,7 +9239,7 @@ func (x *SharedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedToken.ProtoReflect.Descriptor instead.
 func (*SharedToken) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{114}
+	return file_wire_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SharedToken) GetAccessor() string {
@@ -9088,7 +9307,7 @@ type AccessChanges struct {
 
 func (x *AccessChanges) Reset() {
 	*x = AccessChanges{}
-	mi := &file_wire_proto_msgTypes[115]
+	mi := &file_wire_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9100,7 +9319,7 @@ func (x *AccessChanges) String() string {
 func (*AccessChanges) ProtoMessage() {}
 
 func (x *AccessChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[115]
+	mi := &file_wire_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9113,7 +9332,7 @@ func (x *AccessChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChanges.ProtoReflect.Descriptor instead.
 func (*AccessChanges) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{115}
+	return file_wire_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *AccessChanges) GetDeleteTokens() []string {
@@ -9174,7 +9393,7 @@ type AccessFollower struct {
 
 func (x *AccessFollower) Reset() {
 	*x = AccessFollower{}
-	mi := &file_wire_proto_msgTypes[116]
+	mi := &file_wire_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9186,7 +9405,7 @@ func (x *AccessFollower) String() string {
 func (*AccessFollower) ProtoMessage() {}
 
 func (x *AccessFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[116]
+	mi := &file_wire_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9199,7 +9418,7 @@ func (x *AccessFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFollower.ProtoReflect.Descriptor instead.
 func (*AccessFollower) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{116}
+	return file_wire_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *AccessFollower) GetNames() []string {
@@ -9244,7 +9463,7 @@ type AccessUpdate struct {
 
 func (x *AccessUpdate) Reset() {
 	*x = AccessUpdate{}
-	mi := &file_wire_proto_msgTypes[117]
+	mi := &file_wire_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9256,7 +9475,7 @@ func (x *AccessUpdate) String() string {
 func (*AccessUpdate) ProtoMessage() {}
 
 func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[117]
+	mi := &file_wire_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9269,7 +9488,7 @@ func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessUpdate.ProtoReflect.Descriptor instead.
 func (*AccessUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{117}
+	return file_wire_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *AccessUpdate) GetCluster() string {
@@ -9318,7 +9537,7 @@ type CopyManifestRequest struct {
 
 func (x *CopyManifestRequest) Reset() {
 	*x = CopyManifestRequest{}
-	mi := &file_wire_proto_msgTypes[118]
+	mi := &file_wire_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9330,7 +9549,7 @@ func (x *CopyManifestRequest) String() string {
 func (*CopyManifestRequest) ProtoMessage() {}
 
 func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[118]
+	mi := &file_wire_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9343,7 +9562,7 @@ func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyManifestRequest.ProtoReflect.Descriptor instead.
 func (*CopyManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{118}
+	return file_wire_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *CopyManifestRequest) GetRun() string {
@@ -9383,7 +9602,7 @@ type ListInputsRequest struct {
 
 func (x *ListInputsRequest) Reset() {
 	*x = ListInputsRequest{}
-	mi := &file_wire_proto_msgTypes[119]
+	mi := &file_wire_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9395,7 +9614,7 @@ func (x *ListInputsRequest) String() string {
 func (*ListInputsRequest) ProtoMessage() {}
 
 func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[119]
+	mi := &file_wire_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9408,7 +9627,7 @@ func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInputsRequest.ProtoReflect.Descriptor instead.
 func (*ListInputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{119}
+	return file_wire_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListInputsRequest) GetRun() string {
@@ -9478,7 +9697,7 @@ type RelayedRecords struct {
 
 func (x *RelayedRecords) Reset() {
 	*x = RelayedRecords{}
-	mi := &file_wire_proto_msgTypes[120]
+	mi := &file_wire_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9490,7 +9709,7 @@ func (x *RelayedRecords) String() string {
 func (*RelayedRecords) ProtoMessage() {}
 
 func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[120]
+	mi := &file_wire_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9503,7 +9722,7 @@ func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedRecords.ProtoReflect.Descriptor instead.
 func (*RelayedRecords) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{120}
+	return file_wire_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RelayedRecords) GetRegion() string {
@@ -9530,7 +9749,7 @@ type RelayedFile struct {
 
 func (x *RelayedFile) Reset() {
 	*x = RelayedFile{}
-	mi := &file_wire_proto_msgTypes[121]
+	mi := &file_wire_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9542,7 +9761,7 @@ func (x *RelayedFile) String() string {
 func (*RelayedFile) ProtoMessage() {}
 
 func (x *RelayedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[121]
+	mi := &file_wire_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9555,7 +9774,7 @@ func (x *RelayedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedFile.ProtoReflect.Descriptor instead.
 func (*RelayedFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{121}
+	return file_wire_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *RelayedFile) GetRegion() string {
@@ -9584,7 +9803,7 @@ type Guarantees_Run struct {
 
 func (x *Guarantees_Run) Reset() {
 	*x = Guarantees_Run{}
-	mi := &file_wire_proto_msgTypes[122]
+	mi := &file_wire_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9596,7 +9815,7 @@ func (x *Guarantees_Run) String() string {
 func (*Guarantees_Run) ProtoMessage() {}
 
 func (x *Guarantees_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[122]
+	mi := &file_wire_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9609,7 +9828,7 @@ func (x *Guarantees_Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guarantees_Run.ProtoReflect.Descriptor instead.
 func (*Guarantees_Run) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{26, 0}
+	return file_wire_proto_rawDescGZIP(), []int{28, 0}
 }
 
 func (x *Guarantees_Run) GetRun() string {
@@ -9735,12 +9954,30 @@ const file_wire_proto_rawDesc = "" +
 	"\aLacking\x123\n" +
 	"\aoutputs\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12#\n" +
-	"\rmerge_attempt\x18\x03 \x01(\rR\fmergeAttempt\"v\n" +
+	"\rmerge_attempt\x18\x03 \x01(\rR\fmergeAttempt\"\xd1\x02\n" +
 	"\aFetched\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12-\n" +
 	"\x04kept\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\x04kept\x12\x16\n" +
 	"\x06result\x18\x03 \x01(\bR\x06result\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"^\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x1f\n" +
+	"\vis_progress\x18\x06 \x01(\bR\n" +
+	"isProgress\x12\x18\n" +
+	"\arefusal\x18\a \x01(\tR\arefusal\x129\n" +
+	"\n" +
+	"unreadable\x18\b \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\n" +
+	"unreadable\x12+\n" +
+	"\x11unreadable_result\x18\t \x01(\bR\x10unreadableResult\x12 \n" +
+	"\fis_too_large\x18\n" +
+	" \x01(\bR\n" +
+	"isTooLarge\"v\n" +
+	"\x04Shed\x123\n" +
+	"\aoutputs\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12#\n" +
+	"\rmerge_attempt\x18\x02 \x01(\rR\fmergeAttempt\x12\x14\n" +
+	"\x05whole\x18\x03 \x01(\bR\x05whole\"\x82\x01\n" +
+	"\vPullRequest\x123\n" +
+	"\aoutputs\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12>\n" +
+	"\rwithout_files\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\fwithoutFiles\"^\n" +
 	"\aCrowded\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05files\x18\x02 \x01(\x04R\x05files\x12'\n" +
@@ -9823,7 +10060,7 @@ const file_wire_proto_rawDesc = "" +
 	"\ainvalid\x18\x04 \x01(\bR\ainvalid\x12'\n" +
 	"\x04kind\x18\x05 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x18\n" +
 	"\awarning\x18\x06 \x01(\tR\awarning\x12$\n" +
-	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\"\xa6\x05\n" +
+	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\"\xf4\x05\n" +
 	"\n" +
 	"FromServer\x122\n" +
 	"\awelcome\x18\x01 \x01(\v2\x16.sheaf.wire.v1.WelcomeH\x00R\awelcome\x12*\n" +
@@ -9841,7 +10078,10 @@ const file_wire_proto_rawDesc = "" +
 	"\x05evict\x18\x15 \x01(\v2\x14.sheaf.wire.v1.EvictH\x00R\x05evict\x12;\n" +
 	"\n" +
 	"guarantees\x18\x16 \x01(\v2\x19.sheaf.wire.v1.GuaranteesH\x00R\n" +
-	"guaranteesB\x06\n" +
+	"guarantees\x12)\n" +
+	"\x04shed\x18\x17 \x01(\v2\x13.sheaf.wire.v1.ShedH\x00R\x04shed\x12!\n" +
+	"\vwanted_disk\x18\x18 \x01(\x04H\x00R\n" +
+	"wantedDiskB\x06\n" +
 	"\x04body\"\xc0\x01\n" +
 	"\n" +
 	"Guarantees\x121\n" +
@@ -9860,7 +10100,7 @@ const file_wire_proto_rawDesc = "" +
 	"\aoutputs\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12\x18\n" +
 	"\adigests\x18\x02 \x01(\fR\adigests\x12#\n" +
 	"\rmerge_attempt\x18\x03 \x01(\rR\fmergeAttempt\x12#\n" +
-	"\rmerged_digest\x18\x04 \x01(\fR\fmergedDigest\"\xa1\x02\n" +
+	"\rmerged_digest\x18\x04 \x01(\fR\fmergedDigest\"\xd2\x02\n" +
 	"\x05Fetch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x123\n" +
 	"\aoutputs\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12\x16\n" +
@@ -9870,7 +10110,10 @@ const file_wire_proto_rawDesc = "" +
 	"\x05token\x18\x06 \x01(\fR\x05token\x12#\n" +
 	"\rmerge_attempt\x18\a \x01(\rR\fmergeAttempt\x12#\n" +
 	"\rmerged_digest\x18\b \x01(\fR\fmergedDigest\x12-\n" +
-	"\x06bucket\x18\t \x01(\v2\x15.sheaf.wire.v1.BucketR\x06bucket\"\xff\x01\n" +
+	"\x06bucket\x18\t \x01(\v2\x15.sheaf.wire.v1.BucketR\x06bucket\x12\x12\n" +
+	"\x04pull\x18\n" +
+	" \x01(\bR\x04pull\x12\x1b\n" +
+	"\tis_repair\x18\v \x01(\bR\bisRepair\"\xff\x01\n" +
 	"\aWelcome\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x19\n" +
 	"\blease_ms\x18\x02 \x01(\rR\aleaseMs\x12-\n" +
@@ -10302,11 +10545,12 @@ const file_wire_proto_rawDesc = "" +
 	"\tFilePiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x16\n" +
-	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"|\n" +
+	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"\x94\x01\n" +
 	"\x11ReadResultRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12#\n" +
 	"\rmerge_attempt\x18\x02 \x01(\rR\fmergeAttempt\x120\n" +
-	"\x05paths\x18\x03 \x01(\v2\x1a.sheaf.wire.v1.ResultPathsR\x05paths\"Q\n" +
+	"\x05paths\x18\x03 \x01(\v2\x1a.sheaf.wire.v1.ResultPathsR\x05paths\x12\x16\n" +
+	"\x06digest\x18\x04 \x01(\fR\x06digest\"Q\n" +
 	"\vResultPaths\x12\x16\n" +
 	"\x06output\x18\x01 \x01(\tR\x06output\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x16\n" +
@@ -10479,7 +10723,7 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"LeaderTerm\x12 .sheaf.wire.v1.LeaderTermRequest\x1a!.sheaf.wire.v1.LeaderTermResponse\x12J\n" +
 	"\vReportMerge\x12\x1a.sheaf.wire.v1.MergeReport\x1a\x1f.sheaf.wire.v1.MergeReportReply\x12D\n" +
-	"\fReadFromHome\x12\x18.sheaf.wire.v1.HomeInput\x1a\x18.sheaf.wire.v1.FilePiece0\x012\xab\v\n" +
+	"\fReadFromHome\x12\x18.sheaf.wire.v1.HomeInput\x1a\x18.sheaf.wire.v1.FilePiece0\x012\xa5\f\n" +
 	"\x05Nodes\x12G\n" +
 	"\aPreview\x12\x1d.sheaf.wire.v1.PreviewRequest\x1a\x1b.sheaf.wire.v1.PreviewReply0\x01\x12C\n" +
 	"\aReadLog\x12\x1d.sheaf.wire.v1.ReadLogRequest\x1a\x17.sheaf.wire.v1.LogPiece0\x01\x12S\n" +
@@ -10503,7 +10747,9 @@ const file_wire_proto_rawDesc = "" +
 	"ReadShared\x12 .sheaf.wire.v1.ReadSharedRequest\x1a\x18.sheaf.wire.v1.FilePiece0\x01\x12?\n" +
 	"\x05Place\x12\x1b.sheaf.wire.v1.PlaceRequest\x1a\x19.sheaf.wire.v1.PlaceReply\x12A\n" +
 	"\x05Probe\x12\x1b.sheaf.wire.v1.ProbeRequest\x1a\x19.sheaf.wire.v1.ProbeReply0\x01\x12D\n" +
-	"\fReadFromHome\x12\x18.sheaf.wire.v1.HomeInput\x1a\x18.sheaf.wire.v1.FilePiece0\x012R\n" +
+	"\fReadFromHome\x12\x18.sheaf.wire.v1.HomeInput\x1a\x18.sheaf.wire.v1.FilePiece0\x01\x12>\n" +
+	"\x04Pull\x12\x1a.sheaf.wire.v1.PullRequest\x1a\x18.sheaf.wire.v1.FilePiece0\x01\x128\n" +
+	"\x05Check\x12\x17.sheaf.wire.v1.Expected\x1a\x16.sheaf.wire.v1.Lacking2R\n" +
 	"\x06Agents\x12H\n" +
 	"\aKeyring\x12\x1d.sheaf.wire.v1.KeyringRequest\x1a\x1e.sheaf.wire.v1.KeyringResponse2\x8f\x01\n" +
 	"\x05Peers\x12B\n" +
@@ -10535,7 +10781,7 @@ func file_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
+var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 127)
 var file_wire_proto_goTypes = []any{
 	(Kind)(0),                      // 0: sheaf.wire.v1.Kind
 	(Verdict)(0),                   // 1: sheaf.wire.v1.Verdict
@@ -10550,121 +10796,123 @@ var file_wire_proto_goTypes = []any{
 	(*FromClient)(nil),             // 10: sheaf.wire.v1.FromClient
 	(*Lacking)(nil),                // 11: sheaf.wire.v1.Lacking
 	(*Fetched)(nil),                // 12: sheaf.wire.v1.Fetched
-	(*Crowded)(nil),                // 13: sheaf.wire.v1.Crowded
-	(*Kept)(nil),                   // 14: sheaf.wire.v1.Kept
-	(*Deleted)(nil),                // 15: sheaf.wire.v1.Deleted
-	(*Hello)(nil),                  // 16: sheaf.wire.v1.Hello
-	(*TakenBack)(nil),              // 17: sheaf.wire.v1.TakenBack
-	(*Pulse)(nil),                  // 18: sheaf.wire.v1.Pulse
-	(*Fetching)(nil),               // 19: sheaf.wire.v1.Fetching
-	(*Preparing)(nil),              // 20: sheaf.wire.v1.Preparing
-	(*Outages)(nil),                // 21: sheaf.wire.v1.Outages
-	(*Outage)(nil),                 // 22: sheaf.wire.v1.Outage
-	(*Pause)(nil),                  // 23: sheaf.wire.v1.Pause
-	(*Held)(nil),                   // 24: sheaf.wire.v1.Held
-	(*RunRate)(nil),                // 25: sheaf.wire.v1.RunRate
-	(*Width)(nil),                  // 26: sheaf.wire.v1.Width
-	(*PrepareResult)(nil),          // 27: sheaf.wire.v1.PrepareResult
-	(*FromServer)(nil),             // 28: sheaf.wire.v1.FromServer
-	(*Guarantees)(nil),             // 29: sheaf.wire.v1.Guarantees
-	(*Evict)(nil),                  // 30: sheaf.wire.v1.Evict
-	(*Expected)(nil),               // 31: sheaf.wire.v1.Expected
-	(*Fetch)(nil),                  // 32: sheaf.wire.v1.Fetch
-	(*Welcome)(nil),                // 33: sheaf.wire.v1.Welcome
-	(*Lease)(nil),                  // 34: sheaf.wire.v1.Lease
-	(*TakeBack)(nil),               // 35: sheaf.wire.v1.TakeBack
-	(*RunSpec)(nil),                // 36: sheaf.wire.v1.RunSpec
-	(*RunEnd)(nil),                 // 37: sheaf.wire.v1.RunEnd
-	(*ManifestChunk)(nil),          // 38: sheaf.wire.v1.ManifestChunk
-	(*ManifestSeal)(nil),           // 39: sheaf.wire.v1.ManifestSeal
-	(*PutManifestRequest)(nil),     // 40: sheaf.wire.v1.PutManifestRequest
-	(*Locality)(nil),               // 41: sheaf.wire.v1.Locality
-	(*PutManifestResponse)(nil),    // 42: sheaf.wire.v1.PutManifestResponse
-	(*ReadManifestRequest)(nil),    // 43: sheaf.wire.v1.ReadManifestRequest
-	(*DataClaims)(nil),             // 44: sheaf.wire.v1.DataClaims
-	(*Bucket)(nil),                 // 45: sheaf.wire.v1.Bucket
-	(*PlaceRequest)(nil),           // 46: sheaf.wire.v1.PlaceRequest
-	(*PlaceReply)(nil),             // 47: sheaf.wire.v1.PlaceReply
-	(*ProbeRequest)(nil),           // 48: sheaf.wire.v1.ProbeRequest
-	(*ProbeReply)(nil),             // 49: sheaf.wire.v1.ProbeReply
-	(*ReadOutputsRequest)(nil),     // 50: sheaf.wire.v1.ReadOutputsRequest
-	(*Outputs)(nil),                // 51: sheaf.wire.v1.Outputs
-	(*HomeInput)(nil),              // 52: sheaf.wire.v1.HomeInput
-	(*WholePart)(nil),              // 53: sheaf.wire.v1.WholePart
-	(*MergeReport)(nil),            // 54: sheaf.wire.v1.MergeReport
-	(*NodeError)(nil),              // 55: sheaf.wire.v1.NodeError
-	(*MergeReportReply)(nil),       // 56: sheaf.wire.v1.MergeReportReply
-	(*SealResultRequest)(nil),      // 57: sheaf.wire.v1.SealResultRequest
-	(*SealResultResponse)(nil),     // 58: sheaf.wire.v1.SealResultResponse
-	(*ReadSecretsRequest)(nil),     // 59: sheaf.wire.v1.ReadSecretsRequest
-	(*ReadSecretsResponse)(nil),    // 60: sheaf.wire.v1.ReadSecretsResponse
-	(*SecretValue)(nil),            // 61: sheaf.wire.v1.SecretValue
-	(*FindHolderRequest)(nil),      // 62: sheaf.wire.v1.FindHolderRequest
-	(*FindHolderResponse)(nil),     // 63: sheaf.wire.v1.FindHolderResponse
-	(*FindCheckpointRequest)(nil),  // 64: sheaf.wire.v1.FindCheckpointRequest
-	(*FindCheckpointResponse)(nil), // 65: sheaf.wire.v1.FindCheckpointResponse
-	(*DrainSelfRequest)(nil),       // 66: sheaf.wire.v1.DrainSelfRequest
-	(*DrainSelfResponse)(nil),      // 67: sheaf.wire.v1.DrainSelfResponse
-	(*LeaderTermRequest)(nil),      // 68: sheaf.wire.v1.LeaderTermRequest
-	(*LeaderTermResponse)(nil),     // 69: sheaf.wire.v1.LeaderTermResponse
-	(*PreviewRequest)(nil),         // 70: sheaf.wire.v1.PreviewRequest
-	(*PreviewReply)(nil),           // 71: sheaf.wire.v1.PreviewReply
-	(*PreviewTotal)(nil),           // 72: sheaf.wire.v1.PreviewTotal
-	(*CheckoutRequest)(nil),        // 73: sheaf.wire.v1.CheckoutRequest
-	(*SurveyRequest)(nil),          // 74: sheaf.wire.v1.SurveyRequest
-	(*SurveyReply)(nil),            // 75: sheaf.wire.v1.SurveyReply
-	(*ReadLogRequest)(nil),         // 76: sheaf.wire.v1.ReadLogRequest
-	(*LogPiece)(nil),               // 77: sheaf.wire.v1.LogPiece
-	(*ReadRecordsRequest)(nil),     // 78: sheaf.wire.v1.ReadRecordsRequest
-	(*ReadRecordsReply)(nil),       // 79: sheaf.wire.v1.ReadRecordsReply
-	(*ReadTriesRequest)(nil),       // 80: sheaf.wire.v1.ReadTriesRequest
-	(*ReadTriesReply)(nil),         // 81: sheaf.wire.v1.ReadTriesReply
-	(*Try)(nil),                    // 82: sheaf.wire.v1.Try
-	(*ReadFailedRequest)(nil),      // 83: sheaf.wire.v1.ReadFailedRequest
-	(*FailedOutput)(nil),           // 84: sheaf.wire.v1.FailedOutput
-	(*ReadGapsRequest)(nil),        // 85: sheaf.wire.v1.ReadGapsRequest
-	(*Gaps)(nil),                   // 86: sheaf.wire.v1.Gaps
-	(*CheckTracesRequest)(nil),     // 87: sheaf.wire.v1.CheckTracesRequest
-	(*HostTrace)(nil),              // 88: sheaf.wire.v1.HostTrace
-	(*CheckTracesReply)(nil),       // 89: sheaf.wire.v1.CheckTracesReply
-	(*ReadFileRequest)(nil),        // 90: sheaf.wire.v1.ReadFileRequest
-	(*FilePiece)(nil),              // 91: sheaf.wire.v1.FilePiece
-	(*ReadResultRequest)(nil),      // 92: sheaf.wire.v1.ReadResultRequest
-	(*ResultPaths)(nil),            // 93: sheaf.wire.v1.ResultPaths
-	(*ResultPiece)(nil),            // 94: sheaf.wire.v1.ResultPiece
-	(*PackPiece)(nil),              // 95: sheaf.wire.v1.PackPiece
-	(*PutPackReply)(nil),           // 96: sheaf.wire.v1.PutPackReply
-	(*SpaceRequest)(nil),           // 97: sheaf.wire.v1.SpaceRequest
-	(*SpaceReply)(nil),             // 98: sheaf.wire.v1.SpaceReply
-	(*PushRequest)(nil),            // 99: sheaf.wire.v1.PushRequest
-	(*PushReply)(nil),              // 100: sheaf.wire.v1.PushReply
-	(*PublishRequest)(nil),         // 101: sheaf.wire.v1.PublishRequest
-	(*PublishReply)(nil),           // 102: sheaf.wire.v1.PublishReply
-	(*SwarmRequest)(nil),           // 103: sheaf.wire.v1.SwarmRequest
-	(*SwarmFile)(nil),              // 104: sheaf.wire.v1.SwarmFile
-	(*SwarmJoin)(nil),              // 105: sheaf.wire.v1.SwarmJoin
-	(*SwarmDone)(nil),              // 106: sheaf.wire.v1.SwarmDone
-	(*SwarmOrder)(nil),             // 107: sheaf.wire.v1.SwarmOrder
-	(*ReadSharedRequest)(nil),      // 108: sheaf.wire.v1.ReadSharedRequest
-	(*KeyringRequest)(nil),         // 109: sheaf.wire.v1.KeyringRequest
-	(*KeyringResponse)(nil),        // 110: sheaf.wire.v1.KeyringResponse
-	(*StatsRequest)(nil),           // 111: sheaf.wire.v1.StatsRequest
-	(*StatsResponse)(nil),          // 112: sheaf.wire.v1.StatsResponse
-	(*LeaveRequest)(nil),           // 113: sheaf.wire.v1.LeaveRequest
-	(*LeaveResponse)(nil),          // 114: sheaf.wire.v1.LeaveResponse
-	(*SharedPolicy)(nil),           // 115: sheaf.wire.v1.SharedPolicy
-	(*SharedNamespace)(nil),        // 116: sheaf.wire.v1.SharedNamespace
-	(*SharedToken)(nil),            // 117: sheaf.wire.v1.SharedToken
-	(*AccessChanges)(nil),          // 118: sheaf.wire.v1.AccessChanges
-	(*AccessFollower)(nil),         // 119: sheaf.wire.v1.AccessFollower
-	(*AccessUpdate)(nil),           // 120: sheaf.wire.v1.AccessUpdate
-	(*CopyManifestRequest)(nil),    // 121: sheaf.wire.v1.CopyManifestRequest
-	(*ListInputsRequest)(nil),      // 122: sheaf.wire.v1.ListInputsRequest
-	(*RelayedRecords)(nil),         // 123: sheaf.wire.v1.RelayedRecords
-	(*RelayedFile)(nil),            // 124: sheaf.wire.v1.RelayedFile
-	(*Guarantees_Run)(nil),         // 125: sheaf.wire.v1.Guarantees.Run
-	nil,                            // 126: sheaf.wire.v1.ManifestSeal.ResultsEntry
-	nil,                            // 127: sheaf.wire.v1.ManifestSeal.BroadcastsEntry
+	(*Shed)(nil),                   // 13: sheaf.wire.v1.Shed
+	(*PullRequest)(nil),            // 14: sheaf.wire.v1.PullRequest
+	(*Crowded)(nil),                // 15: sheaf.wire.v1.Crowded
+	(*Kept)(nil),                   // 16: sheaf.wire.v1.Kept
+	(*Deleted)(nil),                // 17: sheaf.wire.v1.Deleted
+	(*Hello)(nil),                  // 18: sheaf.wire.v1.Hello
+	(*TakenBack)(nil),              // 19: sheaf.wire.v1.TakenBack
+	(*Pulse)(nil),                  // 20: sheaf.wire.v1.Pulse
+	(*Fetching)(nil),               // 21: sheaf.wire.v1.Fetching
+	(*Preparing)(nil),              // 22: sheaf.wire.v1.Preparing
+	(*Outages)(nil),                // 23: sheaf.wire.v1.Outages
+	(*Outage)(nil),                 // 24: sheaf.wire.v1.Outage
+	(*Pause)(nil),                  // 25: sheaf.wire.v1.Pause
+	(*Held)(nil),                   // 26: sheaf.wire.v1.Held
+	(*RunRate)(nil),                // 27: sheaf.wire.v1.RunRate
+	(*Width)(nil),                  // 28: sheaf.wire.v1.Width
+	(*PrepareResult)(nil),          // 29: sheaf.wire.v1.PrepareResult
+	(*FromServer)(nil),             // 30: sheaf.wire.v1.FromServer
+	(*Guarantees)(nil),             // 31: sheaf.wire.v1.Guarantees
+	(*Evict)(nil),                  // 32: sheaf.wire.v1.Evict
+	(*Expected)(nil),               // 33: sheaf.wire.v1.Expected
+	(*Fetch)(nil),                  // 34: sheaf.wire.v1.Fetch
+	(*Welcome)(nil),                // 35: sheaf.wire.v1.Welcome
+	(*Lease)(nil),                  // 36: sheaf.wire.v1.Lease
+	(*TakeBack)(nil),               // 37: sheaf.wire.v1.TakeBack
+	(*RunSpec)(nil),                // 38: sheaf.wire.v1.RunSpec
+	(*RunEnd)(nil),                 // 39: sheaf.wire.v1.RunEnd
+	(*ManifestChunk)(nil),          // 40: sheaf.wire.v1.ManifestChunk
+	(*ManifestSeal)(nil),           // 41: sheaf.wire.v1.ManifestSeal
+	(*PutManifestRequest)(nil),     // 42: sheaf.wire.v1.PutManifestRequest
+	(*Locality)(nil),               // 43: sheaf.wire.v1.Locality
+	(*PutManifestResponse)(nil),    // 44: sheaf.wire.v1.PutManifestResponse
+	(*ReadManifestRequest)(nil),    // 45: sheaf.wire.v1.ReadManifestRequest
+	(*DataClaims)(nil),             // 46: sheaf.wire.v1.DataClaims
+	(*Bucket)(nil),                 // 47: sheaf.wire.v1.Bucket
+	(*PlaceRequest)(nil),           // 48: sheaf.wire.v1.PlaceRequest
+	(*PlaceReply)(nil),             // 49: sheaf.wire.v1.PlaceReply
+	(*ProbeRequest)(nil),           // 50: sheaf.wire.v1.ProbeRequest
+	(*ProbeReply)(nil),             // 51: sheaf.wire.v1.ProbeReply
+	(*ReadOutputsRequest)(nil),     // 52: sheaf.wire.v1.ReadOutputsRequest
+	(*Outputs)(nil),                // 53: sheaf.wire.v1.Outputs
+	(*HomeInput)(nil),              // 54: sheaf.wire.v1.HomeInput
+	(*WholePart)(nil),              // 55: sheaf.wire.v1.WholePart
+	(*MergeReport)(nil),            // 56: sheaf.wire.v1.MergeReport
+	(*NodeError)(nil),              // 57: sheaf.wire.v1.NodeError
+	(*MergeReportReply)(nil),       // 58: sheaf.wire.v1.MergeReportReply
+	(*SealResultRequest)(nil),      // 59: sheaf.wire.v1.SealResultRequest
+	(*SealResultResponse)(nil),     // 60: sheaf.wire.v1.SealResultResponse
+	(*ReadSecretsRequest)(nil),     // 61: sheaf.wire.v1.ReadSecretsRequest
+	(*ReadSecretsResponse)(nil),    // 62: sheaf.wire.v1.ReadSecretsResponse
+	(*SecretValue)(nil),            // 63: sheaf.wire.v1.SecretValue
+	(*FindHolderRequest)(nil),      // 64: sheaf.wire.v1.FindHolderRequest
+	(*FindHolderResponse)(nil),     // 65: sheaf.wire.v1.FindHolderResponse
+	(*FindCheckpointRequest)(nil),  // 66: sheaf.wire.v1.FindCheckpointRequest
+	(*FindCheckpointResponse)(nil), // 67: sheaf.wire.v1.FindCheckpointResponse
+	(*DrainSelfRequest)(nil),       // 68: sheaf.wire.v1.DrainSelfRequest
+	(*DrainSelfResponse)(nil),      // 69: sheaf.wire.v1.DrainSelfResponse
+	(*LeaderTermRequest)(nil),      // 70: sheaf.wire.v1.LeaderTermRequest
+	(*LeaderTermResponse)(nil),     // 71: sheaf.wire.v1.LeaderTermResponse
+	(*PreviewRequest)(nil),         // 72: sheaf.wire.v1.PreviewRequest
+	(*PreviewReply)(nil),           // 73: sheaf.wire.v1.PreviewReply
+	(*PreviewTotal)(nil),           // 74: sheaf.wire.v1.PreviewTotal
+	(*CheckoutRequest)(nil),        // 75: sheaf.wire.v1.CheckoutRequest
+	(*SurveyRequest)(nil),          // 76: sheaf.wire.v1.SurveyRequest
+	(*SurveyReply)(nil),            // 77: sheaf.wire.v1.SurveyReply
+	(*ReadLogRequest)(nil),         // 78: sheaf.wire.v1.ReadLogRequest
+	(*LogPiece)(nil),               // 79: sheaf.wire.v1.LogPiece
+	(*ReadRecordsRequest)(nil),     // 80: sheaf.wire.v1.ReadRecordsRequest
+	(*ReadRecordsReply)(nil),       // 81: sheaf.wire.v1.ReadRecordsReply
+	(*ReadTriesRequest)(nil),       // 82: sheaf.wire.v1.ReadTriesRequest
+	(*ReadTriesReply)(nil),         // 83: sheaf.wire.v1.ReadTriesReply
+	(*Try)(nil),                    // 84: sheaf.wire.v1.Try
+	(*ReadFailedRequest)(nil),      // 85: sheaf.wire.v1.ReadFailedRequest
+	(*FailedOutput)(nil),           // 86: sheaf.wire.v1.FailedOutput
+	(*ReadGapsRequest)(nil),        // 87: sheaf.wire.v1.ReadGapsRequest
+	(*Gaps)(nil),                   // 88: sheaf.wire.v1.Gaps
+	(*CheckTracesRequest)(nil),     // 89: sheaf.wire.v1.CheckTracesRequest
+	(*HostTrace)(nil),              // 90: sheaf.wire.v1.HostTrace
+	(*CheckTracesReply)(nil),       // 91: sheaf.wire.v1.CheckTracesReply
+	(*ReadFileRequest)(nil),        // 92: sheaf.wire.v1.ReadFileRequest
+	(*FilePiece)(nil),              // 93: sheaf.wire.v1.FilePiece
+	(*ReadResultRequest)(nil),      // 94: sheaf.wire.v1.ReadResultRequest
+	(*ResultPaths)(nil),            // 95: sheaf.wire.v1.ResultPaths
+	(*ResultPiece)(nil),            // 96: sheaf.wire.v1.ResultPiece
+	(*PackPiece)(nil),              // 97: sheaf.wire.v1.PackPiece
+	(*PutPackReply)(nil),           // 98: sheaf.wire.v1.PutPackReply
+	(*SpaceRequest)(nil),           // 99: sheaf.wire.v1.SpaceRequest
+	(*SpaceReply)(nil),             // 100: sheaf.wire.v1.SpaceReply
+	(*PushRequest)(nil),            // 101: sheaf.wire.v1.PushRequest
+	(*PushReply)(nil),              // 102: sheaf.wire.v1.PushReply
+	(*PublishRequest)(nil),         // 103: sheaf.wire.v1.PublishRequest
+	(*PublishReply)(nil),           // 104: sheaf.wire.v1.PublishReply
+	(*SwarmRequest)(nil),           // 105: sheaf.wire.v1.SwarmRequest
+	(*SwarmFile)(nil),              // 106: sheaf.wire.v1.SwarmFile
+	(*SwarmJoin)(nil),              // 107: sheaf.wire.v1.SwarmJoin
+	(*SwarmDone)(nil),              // 108: sheaf.wire.v1.SwarmDone
+	(*SwarmOrder)(nil),             // 109: sheaf.wire.v1.SwarmOrder
+	(*ReadSharedRequest)(nil),      // 110: sheaf.wire.v1.ReadSharedRequest
+	(*KeyringRequest)(nil),         // 111: sheaf.wire.v1.KeyringRequest
+	(*KeyringResponse)(nil),        // 112: sheaf.wire.v1.KeyringResponse
+	(*StatsRequest)(nil),           // 113: sheaf.wire.v1.StatsRequest
+	(*StatsResponse)(nil),          // 114: sheaf.wire.v1.StatsResponse
+	(*LeaveRequest)(nil),           // 115: sheaf.wire.v1.LeaveRequest
+	(*LeaveResponse)(nil),          // 116: sheaf.wire.v1.LeaveResponse
+	(*SharedPolicy)(nil),           // 117: sheaf.wire.v1.SharedPolicy
+	(*SharedNamespace)(nil),        // 118: sheaf.wire.v1.SharedNamespace
+	(*SharedToken)(nil),            // 119: sheaf.wire.v1.SharedToken
+	(*AccessChanges)(nil),          // 120: sheaf.wire.v1.AccessChanges
+	(*AccessFollower)(nil),         // 121: sheaf.wire.v1.AccessFollower
+	(*AccessUpdate)(nil),           // 122: sheaf.wire.v1.AccessUpdate
+	(*CopyManifestRequest)(nil),    // 123: sheaf.wire.v1.CopyManifestRequest
+	(*ListInputsRequest)(nil),      // 124: sheaf.wire.v1.ListInputsRequest
+	(*RelayedRecords)(nil),         // 125: sheaf.wire.v1.RelayedRecords
+	(*RelayedFile)(nil),            // 126: sheaf.wire.v1.RelayedFile
+	(*Guarantees_Run)(nil),         // 127: sheaf.wire.v1.Guarantees.Run
+	nil,                            // 128: sheaf.wire.v1.ManifestSeal.ResultsEntry
+	nil,                            // 129: sheaf.wire.v1.ManifestSeal.BroadcastsEntry
 }
 var file_wire_proto_depIdxs = []int32{
 	0,   // 0: sheaf.wire.v1.Executions.kind:type_name -> sheaf.wire.v1.Kind
@@ -10672,182 +10920,191 @@ var file_wire_proto_depIdxs = []int32{
 	6,   // 2: sheaf.wire.v1.Results.text:type_name -> sheaf.wire.v1.Text
 	5,   // 3: sheaf.wire.v1.Results.restarts:type_name -> sheaf.wire.v1.Restarts
 	0,   // 4: sheaf.wire.v1.Answers.kind:type_name -> sheaf.wire.v1.Kind
-	16,  // 5: sheaf.wire.v1.FromClient.hello:type_name -> sheaf.wire.v1.Hello
+	18,  // 5: sheaf.wire.v1.FromClient.hello:type_name -> sheaf.wire.v1.Hello
 	4,   // 6: sheaf.wire.v1.FromClient.results:type_name -> sheaf.wire.v1.Results
 	3,   // 7: sheaf.wire.v1.FromClient.running:type_name -> sheaf.wire.v1.Executions
-	17,  // 8: sheaf.wire.v1.FromClient.taken_back:type_name -> sheaf.wire.v1.TakenBack
-	18,  // 9: sheaf.wire.v1.FromClient.pulse:type_name -> sheaf.wire.v1.Pulse
-	27,  // 10: sheaf.wire.v1.FromClient.prepared:type_name -> sheaf.wire.v1.PrepareResult
+	19,  // 8: sheaf.wire.v1.FromClient.taken_back:type_name -> sheaf.wire.v1.TakenBack
+	20,  // 9: sheaf.wire.v1.FromClient.pulse:type_name -> sheaf.wire.v1.Pulse
+	29,  // 10: sheaf.wire.v1.FromClient.prepared:type_name -> sheaf.wire.v1.PrepareResult
 	11,  // 11: sheaf.wire.v1.FromClient.lacking:type_name -> sheaf.wire.v1.Lacking
 	12,  // 12: sheaf.wire.v1.FromClient.fetched:type_name -> sheaf.wire.v1.Fetched
-	15,  // 13: sheaf.wire.v1.FromClient.deleted:type_name -> sheaf.wire.v1.Deleted
-	13,  // 14: sheaf.wire.v1.FromClient.crowded:type_name -> sheaf.wire.v1.Crowded
+	17,  // 13: sheaf.wire.v1.FromClient.deleted:type_name -> sheaf.wire.v1.Deleted
+	15,  // 14: sheaf.wire.v1.FromClient.crowded:type_name -> sheaf.wire.v1.Crowded
 	3,   // 15: sheaf.wire.v1.Lacking.outputs:type_name -> sheaf.wire.v1.Executions
 	3,   // 16: sheaf.wire.v1.Fetched.kept:type_name -> sheaf.wire.v1.Executions
-	14,  // 17: sheaf.wire.v1.Crowded.runs:type_name -> sheaf.wire.v1.Kept
-	3,   // 18: sheaf.wire.v1.Hello.queued:type_name -> sheaf.wire.v1.Executions
-	3,   // 19: sheaf.wire.v1.Hello.executing:type_name -> sheaf.wire.v1.Executions
-	3,   // 20: sheaf.wire.v1.Hello.finished:type_name -> sheaf.wire.v1.Executions
-	3,   // 21: sheaf.wire.v1.TakenBack.dropped:type_name -> sheaf.wire.v1.Executions
-	25,  // 22: sheaf.wire.v1.Pulse.runs:type_name -> sheaf.wire.v1.RunRate
-	24,  // 23: sheaf.wire.v1.Pulse.held:type_name -> sheaf.wire.v1.Held
-	23,  // 24: sheaf.wire.v1.Pulse.pauses:type_name -> sheaf.wire.v1.Pause
-	21,  // 25: sheaf.wire.v1.Pulse.outages:type_name -> sheaf.wire.v1.Outages
-	20,  // 26: sheaf.wire.v1.Pulse.preparing:type_name -> sheaf.wire.v1.Preparing
-	19,  // 27: sheaf.wire.v1.Pulse.fetching:type_name -> sheaf.wire.v1.Fetching
-	22,  // 28: sheaf.wire.v1.Outages.list:type_name -> sheaf.wire.v1.Outage
-	3,   // 29: sheaf.wire.v1.Outage.outputs:type_name -> sheaf.wire.v1.Executions
-	26,  // 30: sheaf.wire.v1.RunRate.width:type_name -> sheaf.wire.v1.Width
-	0,   // 31: sheaf.wire.v1.PrepareResult.kind:type_name -> sheaf.wire.v1.Kind
-	33,  // 32: sheaf.wire.v1.FromServer.welcome:type_name -> sheaf.wire.v1.Welcome
-	36,  // 33: sheaf.wire.v1.FromServer.run:type_name -> sheaf.wire.v1.RunSpec
-	3,   // 34: sheaf.wire.v1.FromServer.assign:type_name -> sheaf.wire.v1.Executions
-	3,   // 35: sheaf.wire.v1.FromServer.kill:type_name -> sheaf.wire.v1.Executions
-	35,  // 36: sheaf.wire.v1.FromServer.take_back:type_name -> sheaf.wire.v1.TakeBack
-	7,   // 37: sheaf.wire.v1.FromServer.answers:type_name -> sheaf.wire.v1.Answers
-	34,  // 38: sheaf.wire.v1.FromServer.lease:type_name -> sheaf.wire.v1.Lease
-	37,  // 39: sheaf.wire.v1.FromServer.end:type_name -> sheaf.wire.v1.RunEnd
-	32,  // 40: sheaf.wire.v1.FromServer.fetch:type_name -> sheaf.wire.v1.Fetch
-	31,  // 41: sheaf.wire.v1.FromServer.expected:type_name -> sheaf.wire.v1.Expected
-	3,   // 42: sheaf.wire.v1.FromServer.discard:type_name -> sheaf.wire.v1.Executions
-	30,  // 43: sheaf.wire.v1.FromServer.evict:type_name -> sheaf.wire.v1.Evict
-	29,  // 44: sheaf.wire.v1.FromServer.guarantees:type_name -> sheaf.wire.v1.Guarantees
-	125, // 45: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
-	3,   // 46: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
-	3,   // 47: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
-	45,  // 48: sheaf.wire.v1.Fetch.bucket:type_name -> sheaf.wire.v1.Bucket
-	3,   // 49: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
-	3,   // 50: sheaf.wire.v1.Welcome.start:type_name -> sheaf.wire.v1.Executions
-	3,   // 51: sheaf.wire.v1.Welcome.report:type_name -> sheaf.wire.v1.Executions
-	126, // 52: sheaf.wire.v1.ManifestSeal.results:type_name -> sheaf.wire.v1.ManifestSeal.ResultsEntry
-	127, // 53: sheaf.wire.v1.ManifestSeal.broadcasts:type_name -> sheaf.wire.v1.ManifestSeal.BroadcastsEntry
-	38,  // 54: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	39,  // 55: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	41,  // 56: sheaf.wire.v1.PutManifestRequest.locality:type_name -> sheaf.wire.v1.Locality
-	3,   // 57: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
-	45,  // 58: sheaf.wire.v1.DataClaims.bucket:type_name -> sheaf.wire.v1.Bucket
-	90,  // 59: sheaf.wire.v1.HomeInput.file:type_name -> sheaf.wire.v1.ReadFileRequest
-	53,  // 60: sheaf.wire.v1.HomeInput.whole:type_name -> sheaf.wire.v1.WholePart
-	50,  // 61: sheaf.wire.v1.MergeReport.attempt:type_name -> sheaf.wire.v1.ReadOutputsRequest
-	55,  // 62: sheaf.wire.v1.MergeReport.relayed:type_name -> sheaf.wire.v1.NodeError
-	55,  // 63: sheaf.wire.v1.MergeReport.unreachable:type_name -> sheaf.wire.v1.NodeError
-	1,   // 64: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
-	61,  // 65: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
-	3,   // 66: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
-	3,   // 67: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
-	2,   // 68: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
-	72,  // 69: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
-	82,  // 70: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
-	88,  // 71: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
-	93,  // 72: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
-	4,   // 73: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
-	7,   // 74: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
-	90,  // 75: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
-	104, // 76: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
-	105, // 77: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
-	106, // 78: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
-	115, // 79: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
-	116, // 80: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
-	117, // 81: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
-	118, // 82: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
-	78,  // 83: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
-	90,  // 84: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
-	0,   // 85: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
-	8,   // 86: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 87: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
-	40,  // 88: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
-	43,  // 89: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
-	50,  // 90: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
-	57,  // 91: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
-	59,  // 92: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
-	62,  // 93: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
-	64,  // 94: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
-	66,  // 95: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
-	68,  // 96: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
-	54,  // 97: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
-	52,  // 98: sheaf.wire.v1.Servers.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
-	70,  // 99: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
-	76,  // 100: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
-	78,  // 101: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
-	80,  // 102: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
-	85,  // 103: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
-	83,  // 104: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
-	90,  // 105: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
-	92,  // 106: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
-	74,  // 107: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
-	73,  // 108: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
-	99,  // 109: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
-	95,  // 110: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
-	97,  // 111: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
-	87,  // 112: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
-	101, // 113: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
-	103, // 114: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
-	108, // 115: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
-	46,  // 116: sheaf.wire.v1.Nodes.Place:input_type -> sheaf.wire.v1.PlaceRequest
-	48,  // 117: sheaf.wire.v1.Nodes.Probe:input_type -> sheaf.wire.v1.ProbeRequest
-	52,  // 118: sheaf.wire.v1.Nodes.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
-	109, // 119: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
-	111, // 120: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
-	113, // 121: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
-	119, // 122: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
-	8,   // 123: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 124: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
-	121, // 125: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
-	122, // 126: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	74,  // 127: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
-	52,  // 128: sheaf.wire.v1.Regions.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
-	123, // 129: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	124, // 130: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	9,   // 131: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	28,  // 132: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	42,  // 133: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	38,  // 134: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	51,  // 135: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	58,  // 136: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	60,  // 137: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	63,  // 138: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
-	65,  // 139: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
-	67,  // 140: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
-	69,  // 141: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
-	56,  // 142: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
-	91,  // 143: sheaf.wire.v1.Servers.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
-	71,  // 144: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	77,  // 145: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	79,  // 146: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	81,  // 147: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	86,  // 148: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	84,  // 149: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	91,  // 150: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	94,  // 151: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	75,  // 152: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	94,  // 153: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
-	100, // 154: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
-	96,  // 155: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
-	98,  // 156: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
-	89,  // 157: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
-	102, // 158: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
-	107, // 159: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
-	91,  // 160: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
-	47,  // 161: sheaf.wire.v1.Nodes.Place:output_type -> sheaf.wire.v1.PlaceReply
-	49,  // 162: sheaf.wire.v1.Nodes.Probe:output_type -> sheaf.wire.v1.ProbeReply
-	91,  // 163: sheaf.wire.v1.Nodes.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
-	110, // 164: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	112, // 165: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	114, // 166: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	120, // 167: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	9,   // 168: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	28,  // 169: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	40,  // 170: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	40,  // 171: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	75,  // 172: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
-	91,  // 173: sheaf.wire.v1.Regions.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
-	79,  // 174: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	91,  // 175: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	131, // [131:176] is the sub-list for method output_type
-	86,  // [86:131] is the sub-list for method input_type
-	86,  // [86:86] is the sub-list for extension type_name
-	86,  // [86:86] is the sub-list for extension extendee
-	0,   // [0:86] is the sub-list for field type_name
+	3,   // 17: sheaf.wire.v1.Fetched.unreadable:type_name -> sheaf.wire.v1.Executions
+	3,   // 18: sheaf.wire.v1.Shed.outputs:type_name -> sheaf.wire.v1.Executions
+	3,   // 19: sheaf.wire.v1.PullRequest.outputs:type_name -> sheaf.wire.v1.Executions
+	3,   // 20: sheaf.wire.v1.PullRequest.without_files:type_name -> sheaf.wire.v1.Executions
+	16,  // 21: sheaf.wire.v1.Crowded.runs:type_name -> sheaf.wire.v1.Kept
+	3,   // 22: sheaf.wire.v1.Hello.queued:type_name -> sheaf.wire.v1.Executions
+	3,   // 23: sheaf.wire.v1.Hello.executing:type_name -> sheaf.wire.v1.Executions
+	3,   // 24: sheaf.wire.v1.Hello.finished:type_name -> sheaf.wire.v1.Executions
+	3,   // 25: sheaf.wire.v1.TakenBack.dropped:type_name -> sheaf.wire.v1.Executions
+	27,  // 26: sheaf.wire.v1.Pulse.runs:type_name -> sheaf.wire.v1.RunRate
+	26,  // 27: sheaf.wire.v1.Pulse.held:type_name -> sheaf.wire.v1.Held
+	25,  // 28: sheaf.wire.v1.Pulse.pauses:type_name -> sheaf.wire.v1.Pause
+	23,  // 29: sheaf.wire.v1.Pulse.outages:type_name -> sheaf.wire.v1.Outages
+	22,  // 30: sheaf.wire.v1.Pulse.preparing:type_name -> sheaf.wire.v1.Preparing
+	21,  // 31: sheaf.wire.v1.Pulse.fetching:type_name -> sheaf.wire.v1.Fetching
+	24,  // 32: sheaf.wire.v1.Outages.list:type_name -> sheaf.wire.v1.Outage
+	3,   // 33: sheaf.wire.v1.Outage.outputs:type_name -> sheaf.wire.v1.Executions
+	28,  // 34: sheaf.wire.v1.RunRate.width:type_name -> sheaf.wire.v1.Width
+	0,   // 35: sheaf.wire.v1.PrepareResult.kind:type_name -> sheaf.wire.v1.Kind
+	35,  // 36: sheaf.wire.v1.FromServer.welcome:type_name -> sheaf.wire.v1.Welcome
+	38,  // 37: sheaf.wire.v1.FromServer.run:type_name -> sheaf.wire.v1.RunSpec
+	3,   // 38: sheaf.wire.v1.FromServer.assign:type_name -> sheaf.wire.v1.Executions
+	3,   // 39: sheaf.wire.v1.FromServer.kill:type_name -> sheaf.wire.v1.Executions
+	37,  // 40: sheaf.wire.v1.FromServer.take_back:type_name -> sheaf.wire.v1.TakeBack
+	7,   // 41: sheaf.wire.v1.FromServer.answers:type_name -> sheaf.wire.v1.Answers
+	36,  // 42: sheaf.wire.v1.FromServer.lease:type_name -> sheaf.wire.v1.Lease
+	39,  // 43: sheaf.wire.v1.FromServer.end:type_name -> sheaf.wire.v1.RunEnd
+	34,  // 44: sheaf.wire.v1.FromServer.fetch:type_name -> sheaf.wire.v1.Fetch
+	33,  // 45: sheaf.wire.v1.FromServer.expected:type_name -> sheaf.wire.v1.Expected
+	3,   // 46: sheaf.wire.v1.FromServer.discard:type_name -> sheaf.wire.v1.Executions
+	32,  // 47: sheaf.wire.v1.FromServer.evict:type_name -> sheaf.wire.v1.Evict
+	31,  // 48: sheaf.wire.v1.FromServer.guarantees:type_name -> sheaf.wire.v1.Guarantees
+	13,  // 49: sheaf.wire.v1.FromServer.shed:type_name -> sheaf.wire.v1.Shed
+	127, // 50: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
+	3,   // 51: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
+	3,   // 52: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
+	47,  // 53: sheaf.wire.v1.Fetch.bucket:type_name -> sheaf.wire.v1.Bucket
+	3,   // 54: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
+	3,   // 55: sheaf.wire.v1.Welcome.start:type_name -> sheaf.wire.v1.Executions
+	3,   // 56: sheaf.wire.v1.Welcome.report:type_name -> sheaf.wire.v1.Executions
+	128, // 57: sheaf.wire.v1.ManifestSeal.results:type_name -> sheaf.wire.v1.ManifestSeal.ResultsEntry
+	129, // 58: sheaf.wire.v1.ManifestSeal.broadcasts:type_name -> sheaf.wire.v1.ManifestSeal.BroadcastsEntry
+	40,  // 59: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	41,  // 60: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	43,  // 61: sheaf.wire.v1.PutManifestRequest.locality:type_name -> sheaf.wire.v1.Locality
+	3,   // 62: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
+	47,  // 63: sheaf.wire.v1.DataClaims.bucket:type_name -> sheaf.wire.v1.Bucket
+	92,  // 64: sheaf.wire.v1.HomeInput.file:type_name -> sheaf.wire.v1.ReadFileRequest
+	55,  // 65: sheaf.wire.v1.HomeInput.whole:type_name -> sheaf.wire.v1.WholePart
+	52,  // 66: sheaf.wire.v1.MergeReport.attempt:type_name -> sheaf.wire.v1.ReadOutputsRequest
+	57,  // 67: sheaf.wire.v1.MergeReport.relayed:type_name -> sheaf.wire.v1.NodeError
+	57,  // 68: sheaf.wire.v1.MergeReport.unreachable:type_name -> sheaf.wire.v1.NodeError
+	1,   // 69: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
+	63,  // 70: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
+	3,   // 71: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
+	3,   // 72: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
+	2,   // 73: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
+	74,  // 74: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
+	84,  // 75: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
+	90,  // 76: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
+	95,  // 77: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
+	4,   // 78: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
+	7,   // 79: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
+	92,  // 80: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
+	106, // 81: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
+	107, // 82: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
+	108, // 83: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
+	117, // 84: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
+	118, // 85: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
+	119, // 86: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
+	120, // 87: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
+	80,  // 88: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
+	92,  // 89: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
+	0,   // 90: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
+	8,   // 91: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 92: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
+	42,  // 93: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
+	45,  // 94: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
+	52,  // 95: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
+	59,  // 96: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
+	61,  // 97: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
+	64,  // 98: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
+	66,  // 99: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
+	68,  // 100: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
+	70,  // 101: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
+	56,  // 102: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
+	54,  // 103: sheaf.wire.v1.Servers.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
+	72,  // 104: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
+	78,  // 105: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
+	80,  // 106: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
+	82,  // 107: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
+	87,  // 108: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
+	85,  // 109: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
+	92,  // 110: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
+	94,  // 111: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
+	76,  // 112: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
+	75,  // 113: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
+	101, // 114: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
+	97,  // 115: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
+	99,  // 116: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
+	89,  // 117: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
+	103, // 118: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
+	105, // 119: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
+	110, // 120: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
+	48,  // 121: sheaf.wire.v1.Nodes.Place:input_type -> sheaf.wire.v1.PlaceRequest
+	50,  // 122: sheaf.wire.v1.Nodes.Probe:input_type -> sheaf.wire.v1.ProbeRequest
+	54,  // 123: sheaf.wire.v1.Nodes.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
+	14,  // 124: sheaf.wire.v1.Nodes.Pull:input_type -> sheaf.wire.v1.PullRequest
+	33,  // 125: sheaf.wire.v1.Nodes.Check:input_type -> sheaf.wire.v1.Expected
+	111, // 126: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
+	113, // 127: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
+	115, // 128: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
+	121, // 129: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
+	8,   // 130: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 131: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
+	123, // 132: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
+	124, // 133: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
+	76,  // 134: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	54,  // 135: sheaf.wire.v1.Regions.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
+	125, // 136: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	126, // 137: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	9,   // 138: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	30,  // 139: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	44,  // 140: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	40,  // 141: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	53,  // 142: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	60,  // 143: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	62,  // 144: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	65,  // 145: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
+	67,  // 146: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
+	69,  // 147: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
+	71,  // 148: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
+	58,  // 149: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
+	93,  // 150: sheaf.wire.v1.Servers.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
+	73,  // 151: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	79,  // 152: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	81,  // 153: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	83,  // 154: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	88,  // 155: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	86,  // 156: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	93,  // 157: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	96,  // 158: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	77,  // 159: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	96,  // 160: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
+	102, // 161: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
+	98,  // 162: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
+	100, // 163: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
+	91,  // 164: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
+	104, // 165: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
+	109, // 166: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
+	93,  // 167: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
+	49,  // 168: sheaf.wire.v1.Nodes.Place:output_type -> sheaf.wire.v1.PlaceReply
+	51,  // 169: sheaf.wire.v1.Nodes.Probe:output_type -> sheaf.wire.v1.ProbeReply
+	93,  // 170: sheaf.wire.v1.Nodes.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
+	93,  // 171: sheaf.wire.v1.Nodes.Pull:output_type -> sheaf.wire.v1.FilePiece
+	11,  // 172: sheaf.wire.v1.Nodes.Check:output_type -> sheaf.wire.v1.Lacking
+	112, // 173: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	114, // 174: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	116, // 175: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	122, // 176: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	9,   // 177: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	30,  // 178: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	42,  // 179: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	42,  // 180: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	77,  // 181: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	93,  // 182: sheaf.wire.v1.Regions.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
+	81,  // 183: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	93,  // 184: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	138, // [138:185] is the sub-list for method output_type
+	91,  // [91:138] is the sub-list for method input_type
+	91,  // [91:91] is the sub-list for extension type_name
+	91,  // [91:91] is the sub-list for extension extendee
+	0,   // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }
@@ -10867,7 +11124,7 @@ func file_wire_proto_init() {
 		(*FromClient_Deleted)(nil),
 		(*FromClient_Crowded)(nil),
 	}
-	file_wire_proto_msgTypes[25].OneofWrappers = []any{
+	file_wire_proto_msgTypes[27].OneofWrappers = []any{
 		(*FromServer_Welcome)(nil),
 		(*FromServer_Run)(nil),
 		(*FromServer_Assign)(nil),
@@ -10881,18 +11138,20 @@ func file_wire_proto_init() {
 		(*FromServer_Discard)(nil),
 		(*FromServer_Evict)(nil),
 		(*FromServer_Guarantees)(nil),
+		(*FromServer_Shed)(nil),
+		(*FromServer_WantedDisk)(nil),
 	}
-	file_wire_proto_msgTypes[37].OneofWrappers = []any{
+	file_wire_proto_msgTypes[39].OneofWrappers = []any{
 		(*PutManifestRequest_Chunk)(nil),
 		(*PutManifestRequest_Seal)(nil),
 	}
-	file_wire_proto_msgTypes[68].OneofWrappers = []any{
+	file_wire_proto_msgTypes[70].OneofWrappers = []any{
 		(*PreviewReply_PartitionJson)(nil),
 		(*PreviewReply_Total)(nil),
 		(*PreviewReply_Chunk)(nil),
 		(*PreviewReply_Piece)(nil),
 	}
-	file_wire_proto_msgTypes[100].OneofWrappers = []any{
+	file_wire_proto_msgTypes[102].OneofWrappers = []any{
 		(*SwarmRequest_File)(nil),
 		(*SwarmRequest_Join)(nil),
 		(*SwarmRequest_Done)(nil),
@@ -10903,7 +11162,7 @@ func file_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_proto_rawDesc), len(file_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   125,
+			NumMessages:   127,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

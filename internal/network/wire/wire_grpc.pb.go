@@ -604,6 +604,8 @@ const (
 	Nodes_Place_FullMethodName        = "/sheaf.wire.v1.Nodes/Place"
 	Nodes_Probe_FullMethodName        = "/sheaf.wire.v1.Nodes/Probe"
 	Nodes_ReadFromHome_FullMethodName = "/sheaf.wire.v1.Nodes/ReadFromHome"
+	Nodes_Pull_FullMethodName         = "/sheaf.wire.v1.Nodes/Pull"
+	Nodes_Check_FullMethodName        = "/sheaf.wire.v1.Nodes/Check"
 )
 
 // NodesClient is the client API for Nodes service.
@@ -632,6 +634,8 @@ type NodesClient interface {
 	Place(ctx context.Context, in *PlaceRequest, opts ...grpc.CallOption) (*PlaceReply, error)
 	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ProbeReply], error)
 	ReadFromHome(ctx context.Context, in *HomeInput, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error)
+	Pull(ctx context.Context, in *PullRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error)
+	Check(ctx context.Context, in *Expected, opts ...grpc.CallOption) (*Lacking, error)
 }
 
 type nodesClient struct {
@@ -953,6 +957,35 @@ func (c *nodesClient) ReadFromHome(ctx context.Context, in *HomeInput, opts ...g
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_ReadFromHomeClient = grpc.ServerStreamingClient[FilePiece]
 
+func (c *nodesClient) Pull(ctx context.Context, in *PullRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[15], Nodes_Pull_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PullRequest, FilePiece]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_PullClient = grpc.ServerStreamingClient[FilePiece]
+
+func (c *nodesClient) Check(ctx context.Context, in *Expected, opts ...grpc.CallOption) (*Lacking, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Lacking)
+	err := c.cc.Invoke(ctx, Nodes_Check_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // NodesServer is the server API for Nodes service.
 // All implementations must embed UnimplementedNodesServer
 // for forward compatibility.
@@ -979,6 +1012,8 @@ type NodesServer interface {
 	Place(context.Context, *PlaceRequest) (*PlaceReply, error)
 	Probe(*ProbeRequest, grpc.ServerStreamingServer[ProbeReply]) error
 	ReadFromHome(*HomeInput, grpc.ServerStreamingServer[FilePiece]) error
+	Pull(*PullRequest, grpc.ServerStreamingServer[FilePiece]) error
+	Check(context.Context, *Expected) (*Lacking, error)
 	mustEmbedUnimplementedNodesServer()
 }
 
@@ -1048,6 +1083,12 @@ func (UnimplementedNodesServer) Probe(*ProbeRequest, grpc.ServerStreamingServer[
 }
 func (UnimplementedNodesServer) ReadFromHome(*HomeInput, grpc.ServerStreamingServer[FilePiece]) error {
 	return status.Error(codes.Unimplemented, "method ReadFromHome not implemented")
+}
+func (UnimplementedNodesServer) Pull(*PullRequest, grpc.ServerStreamingServer[FilePiece]) error {
+	return status.Error(codes.Unimplemented, "method Pull not implemented")
+}
+func (UnimplementedNodesServer) Check(context.Context, *Expected) (*Lacking, error) {
+	return nil, status.Error(codes.Unimplemented, "method Check not implemented")
 }
 func (UnimplementedNodesServer) mustEmbedUnimplementedNodesServer() {}
 func (UnimplementedNodesServer) testEmbeddedByValue()               {}
@@ -1309,6 +1350,35 @@ func _Nodes_ReadFromHome_Handler(srv interface{}, stream grpc.ServerStream) erro
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_ReadFromHomeServer = grpc.ServerStreamingServer[FilePiece]
 
+func _Nodes_Pull_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(PullRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(NodesServer).Pull(m, &grpc.GenericServerStream[PullRequest, FilePiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_PullServer = grpc.ServerStreamingServer[FilePiece]
+
+func _Nodes_Check_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Expected)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodesServer).Check(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Nodes_Check_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodesServer).Check(ctx, req.(*Expected))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Nodes_ServiceDesc is the grpc.ServiceDesc for Nodes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1335,6 +1405,10 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Place",
 			Handler:    _Nodes_Place_Handler,
+		},
+		{
+			MethodName: "Check",
+			Handler:    _Nodes_Check_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
@@ -1413,6 +1487,11 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "ReadFromHome",
 			Handler:       _Nodes_ReadFromHome_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Pull",
+			Handler:       _Nodes_Pull_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -1,5 +1,5 @@
-// Package drain empties nodes. It retracts their queued work, kills what still runs at the deadline, and has other nodes copy their
-// outputs.
+// Package drain empties nodes. It retracts their queued work, kills what still runs at the deadline, and ends the drain once package copier
+// has moved their outputs.
 package drain
 
 import (
@@ -7,25 +7,22 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/leader/copier"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// retryDelay is the wait before queued work is retracted from a node again, and before a failed copy is retried.
+// retryDelay is the wait before queued work is retracted from a node again.
 const retryDelay = time.Second
 
 // Hub is the part of the clients' sessions that a Drainer uses.
 type Hub interface {
-	Connected(node sheaf.NodeID) bool
-	Fetch(node, from *sheaf.Node, f *wire.Fetch) bool
 	Evict(ctx context.Context, node sheaf.NodeID, overdue time.Duration) error
 	Retract(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
 }
@@ -33,35 +30,21 @@ type Hub interface {
 // Drainer drains the nodes that are marked for it.
 type Drainer struct {
 	control.Loop
-	hub       Hub
-	suspected func(sheaf.NodeID) bool
-	active    atomic.Bool
+	hub    Hub
+	copier *copier.Copier
+	active atomic.Bool
 
-	// Only Run uses these.
-	nodes     map[sheaf.NodeID]*progress // of the nodes being drained
-	notBefore map[sheaf.NodeID]time.Time // for the next copy to a node that failed one
-
-	mu       sync.Mutex
-	lastID   uint64
-	moves    map[uint64]*move
-	finished []uint64                // moves with a reply that is not in the log yet
-	problems map[sheaf.NodeID]string // why the last copy from a node failed
+	retractedAt map[sheaf.NodeID]map[sheaf.RunID]time.Time // of the nodes being drained; only Run uses it
 }
 
-// progress records the steps taken for each run on a node that is being drained.
-type progress struct {
-	retractedAt map[sheaf.RunID]time.Time
-	logsCopied  map[sheaf.RunID]bool // those of failed attempts; set even if the copy failed
-	// checkpoints has the attempts of those that were copied, also in vain: a task can start again without one.
-	checkpoints map[outputKey]uint32
+// New returns the drainer of a term.
+func New(env control.Env, hub Hub, copies *copier.Copier) *Drainer {
+	return &Drainer{Loop: control.NewLoop(env), hub: hub, copier: copies, retractedAt: map[sheaf.NodeID]map[sheaf.RunID]time.Time{}}
 }
 
-// New returns the drainer of a term. Nodes that are suspected of being dead or unreachable get no outputs.
-func New(env control.Env, hub Hub, suspected func(sheaf.NodeID) bool) *Drainer {
-	return &Drainer{
-		Loop: control.NewLoop(env), hub: hub, suspected: suspected, nodes: map[sheaf.NodeID]*progress{},
-		notBefore: map[sheaf.NodeID]time.Time{}, moves: map[uint64]*move{}, problems: map[sheaf.NodeID]string{},
-	}
+func (d *Drainer) drainage(n *state.Node) (x copier.Drainage) {
+	d.copier.Read(func(core *copier.Core, snap *state.Snapshot, nowMs int64) { x = core.Drainage(snap, n, nowMs) })
+	return x
 }
 
 // Active reports whether a node is being drained, so that any change is a reason to call Wake.
@@ -82,15 +65,12 @@ func (d *Drainer) WaitReasons(n *state.Node, running int) (waits []string) {
 		}
 		waits = append(waits, reason)
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, m := range d.moves {
-		if m.from == n.ID {
-			waits = append(waits, fmt.Sprintf("node %s is copying outputs", m.to))
-		}
+	x := d.drainage(n)
+	for _, target := range x.Targets {
+		waits = append(waits, fmt.Sprintf("node %s is copying outputs", target))
 	}
-	if problem := d.problems[n.ID]; problem != "" {
-		waits = append(waits, problem)
+	if x.Problem != "" {
+		waits = append(waits, x.Problem)
 	}
 	slices.Sort(waits)
 	return slices.Compact(waits)
@@ -98,9 +78,7 @@ func (d *Drainer) WaitReasons(n *state.Node, running int) (waits []string) {
 
 // IsBlocked reports whether the outputs of a node that is being drained cannot move at present.
 func (d *Drainer) IsBlocked(n *state.Node) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return n.Drain != nil && (n.Status != sheaf.NodeReady || d.problems[n.ID] != "")
+	return n.Drain != nil && (n.Status != sheaf.NodeReady || d.drainage(n).Problem != "")
 }
 
 // Run drains nodes until ctx is done.
@@ -109,7 +87,6 @@ func (d *Drainer) Run(ctx context.Context) error {
 }
 
 func (d *Drainer) drainAll(ctx context.Context) (next time.Duration, err error) {
-	err = d.commitMoves(ctx)
 	snap := d.Snapshot()
 	active := false
 	for n := range snap.Nodes() {
@@ -123,16 +100,14 @@ func (d *Drainer) drainAll(ctx context.Context) (next time.Duration, err error) 
 		delay, nodeErr := d.drainNode(ctx, snap, n)
 		next, err = scheduler.Sooner(next, delay), errors.Join(err, nodeErr)
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.active.Store(active || len(d.moves) > 0)
+	d.active.Store(active)
 	return next, err
 }
 
 // drainNode takes the next steps to empty a node, and returns when to check again; 0 means after the next event.
 func (d *Drainer) drainNode(ctx context.Context, snap *state.Snapshot, n *state.Node) (next time.Duration, err error) {
-	if d.nodes[n.ID] == nil {
-		d.nodes[n.ID] = &progress{map[sheaf.RunID]time.Time{}, map[sheaf.RunID]bool{}, map[outputKey]uint32{}}
+	if d.retractedAt[n.ID] == nil {
+		d.retractedAt[n.ID] = map[sheaf.RunID]time.Time{}
 	}
 	running, outputs := snap.Remaining(n)
 	if running > 0 && n.Drain.Deadline != nil {
@@ -151,7 +126,7 @@ func (d *Drainer) drainNode(ctx context.Context, snap *state.Snapshot, n *state.
 		if assigned == 0 {
 			continue
 		}
-		retractedAt := d.nodes[n.ID].retractedAt
+		retractedAt := d.retractedAt[n.ID]
 		elapsed := time.Since(retractedAt[r.ID])
 		if elapsed >= retryDelay {
 			retractedAt[r.ID], elapsed = time.Now(), 0
@@ -161,9 +136,7 @@ func (d *Drainer) drainNode(ctx context.Context, snap *state.Snapshot, n *state.
 		}
 		next = scheduler.Sooner(next, retryDelay-elapsed)
 	}
-	delay, moving := d.startMoves(snap, n)
-	next = scheduler.Sooner(next, delay)
-	if running > 0 || outputs > 0 || moving {
+	if running > 0 || outputs > 0 || d.drainage(n).HasMore {
 		return next, nil
 	}
 	_, err = d.Propose(ctx, &fsm.ChangeNode{Node: string(n.ID), Change: &fsm.ChangeNode_EndDrain_{EndDrain: &fsm.ChangeNode_EndDrain{}}})
@@ -172,10 +145,7 @@ func (d *Drainer) drainNode(ctx context.Context, snap *state.Snapshot, n *state.
 	}
 	if err == nil {
 		d.Logger.Info("node is drained", "node", n.ID)
-		delete(d.nodes, n.ID)
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		delete(d.problems, n.ID)
+		delete(d.retractedAt, n.ID)
 	}
 	return next, err
 }

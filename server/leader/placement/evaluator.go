@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/leader/broker"
@@ -55,6 +56,8 @@ type Evaluator struct {
 	Suspected func(sheaf.NodeID) bool
 	// OutputsGrace is how long a merge waits for nodes that are down. It only appears in explanations.
 	OutputsGrace time.Duration
+	// WantDisk tells a node that a task waits for more free space than it has.
+	WantDisk func(node sheaf.NodeID, bytes int64)
 	// Federation is the name of this region in its federation, or "".
 	Federation string
 
@@ -145,6 +148,7 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 		nextMs = nowMs + soloInterval.Milliseconds()
 	}
 	plan := multiregion.Schedule(snap, r, req)
+	e.askForDisk(snap, req.Job, plan.Explanation)
 	if r.Spread != nil && kind == wire.Kind_KIND_PARTITION && limited(snap, r) {
 		var trimmed bool
 		plan.Placements, trimmed = trimLocal(plan.Placements, spare)
@@ -169,6 +173,25 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 		e.Broker.Enqueue(id, weight(r))
 	}
 	return result.Placed, nil
+}
+
+// askForDisk has one node make space, if a lack of it keeps the work of a job from every node.
+func (e *Evaluator) askForDisk(snap *state.Snapshot, job *sheaf.Job, x scheduler.Explanation) {
+	var best *state.Node
+	for _, reason := range x.Reasons {
+		if reason.Code != scheduler.Disk || x.Placeable() {
+			continue
+		}
+		for _, id := range reason.Nodes {
+			n := snap.Node(id)
+			if n != nil && n.IsLasting() && level.ForNode(n.Attributes) >= level.Copies && (best == nil || n.Resources.Disk > best.Resources.Disk) {
+				best = n
+			}
+		}
+	}
+	if best != nil && e.WantDisk != nil {
+		e.WantDisk(best.ID, int64(job.Task.Resources.Disk))
+	}
 }
 
 // request builds the request to the scheduler, and reports whether the run needs anything placed. spare is how many executions its
@@ -296,7 +319,7 @@ func pinnedNode(snap *state.Snapshot, r *state.Run) sheaf.NodeID {
 	case !r.Job.Splits() && len(r.Job.Inputs) > 0:
 		for _, c := range r.NodeCounts() {
 			if c.Assigned+c.Committed > 0 {
-				number = c.Node
+				number = cmp.Or(r.Pin, c.Node)
 				break
 			}
 		}

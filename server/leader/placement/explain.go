@@ -44,7 +44,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	if need.NextMs > nowMs {
 		addf("a failed execution waits %v before it is tried again", e.Clock.Until(need.NextMs).Round(time.Second))
 	}
-	if r.Status == sheaf.RunMerging && !r.Merge.Active || r.Status == sheaf.RunReducing && !r.Reduce.Active {
+	if r.Status == sheaf.RunMerging && !r.IsCopying() || r.Status == sheaf.RunReducing && !r.Reduce.Active {
 		if n := e.Regions.UnavailableOutputs(snap, r); n > 0 && !r.Result.Publishing {
 			addf("%d outputs are on nodes that are down: the run waits for these nodes, and recomputes the outputs after %v",
 				n, e.OutputsGrace)

@@ -92,6 +92,9 @@ func (c *Controller) handleReport(ctx context.Context, x report) error {
 	if missing == nil || len(missing.First) != len(missing.Count) || len(missing.First) != len(missing.Attempt) {
 		return nil
 	}
+	if err := c.dropHolder(ctx, x); err != nil {
+		return err
+	}
 	snap := c.Snapshot()
 	r, n := snap.Run(sheaf.RunID(missing.Run)), snap.Node(x.node)
 	if r == nil || n == nil || r.Partitions == nil {
@@ -127,6 +130,27 @@ func (c *Controller) handleReport(ctx context.Context, x report) error {
 		lost = manifestProxy(r)
 	}
 	return c.recordLoss(ctx, x.node, lost, x.Reason)
+}
+
+// dropHolder takes a node out of the rows of its missing outputs that have another holder.
+func (c *Controller) dropHolder(ctx context.Context, x report) error {
+	snap, e := c.Snapshot(), x.Outputs
+	if r := snap.Run(sheaf.RunID(e.Run)); r == nil || !snap.KeepsTwo(r) || !snap.HasTwo((*state.Node).IsLasting) {
+		return nil
+	}
+	for lo := 0; lo == 0 || lo < len(e.First); lo += control.MaxRanges {
+		hi := min(lo+control.MaxRanges, len(e.First))
+		reply, err := c.Propose(ctx, &fsm.ChangeCopies{Drop: string(x.node), IsMissing: true, MergeAttempt: x.MergeAttempt,
+			Outputs: &wire.Executions{Run: e.Run, First: e.First[lo:hi], Count: e.Count[lo:hi], Attempt: e.Attempt[lo:hi]}})
+		if err != nil {
+			return control.IgnoreStale(err) // deleted meanwhile
+		}
+		if reply.Moved > 0 {
+			c.Logger.Warn("a node is missing outputs that have another copy", "node", x.node, "run", e.Run, "outputs", reply.Moved,
+				"reason", x.Reason)
+		}
+	}
+	return nil
 }
 
 // recordLoss logs that a node has lost outputs.

@@ -61,6 +61,9 @@ func (c *Controller) Run(ctx context.Context) error {
 func (c *Controller) invalidateUnavailable(ctx context.Context) (next time.Duration, err error) {
 	snap, nowMs := c.Snapshot(), c.Clock.NowMs()
 	inGrace := func(n *state.Node) bool {
+		if snap.IsRemoved(n) {
+			return false
+		}
 		left := c.grace - time.Duration(nowMs-n.LostMs)*time.Millisecond
 		next = scheduler.Sooner(next, max(left, 0))
 		return left > 0

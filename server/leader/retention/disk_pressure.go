@@ -7,7 +7,7 @@ import (
 )
 
 // ReportDiskPressure handles the report that a node's disk is too full. It repeats the deletions that the node has missed. Any other run
-// stays: its result may be the only one, and work that lacks the space waits.
+// stays: package copier may move it.
 func (r *Reaper) ReportDiskPressure(node sheaf.NodeID, report *wire.Crowded) {
 	snap := r.Snapshot()
 	for _, usage := range report.Runs {

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -39,6 +41,7 @@ type Policy struct {
 // Hub is the part of the clients' sessions that a Reaper uses.
 type Hub interface {
 	DeleteOutputs(node sheaf.NodeID, t state.Tombstone) bool
+	Shed(node sheaf.NodeID, m *wire.Shed)
 }
 
 // NeededRuns returns a function that reports whether standing jobs need a finished run of a snapshot.
@@ -233,7 +236,11 @@ func (r *Reaper) releaseExpired(ctx context.Context) (bool, error) {
 	if !r.mayRelease {
 		return false, nil
 	}
-	runs := snap.Releasable(r.pinAwaited(r.history.pinnedRuns()))
+	expired := r.pinAwaited(r.history.pinnedRuns())
+	if err := r.expireResults(ctx, expired); err != nil {
+		return false, err
+	}
+	runs := snap.Releasable(expired)
 	if len(runs) == 0 {
 		r.mayRelease = false
 		return false, nil
@@ -245,6 +252,35 @@ func (r *Reaper) releaseExpired(ctx context.Context) (bool, error) {
 	}
 	r.history.recheckPinned()
 	return true, nil
+}
+
+// expireResults deletes the merged manifests of expired runs that others hold. Each lists a whole result, so disk use would otherwise grow
+// with the number of runs times that of the files.
+func (r *Reaper) expireResults(ctx context.Context, ids []sheaf.RunID) error {
+	before := r.Snapshot()
+	if before.Level() < level.Copies {
+		return nil
+	}
+	readers := before.RunsBeingRead()
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id sheaf.RunID) bool {
+		run := before.Run(id)
+		return run == nil || !run.Status.Terminal() || !run.Result.Sealed || readers[id]
+	})
+	for batch := range slices.Chunk(ids, batchSize) {
+		if _, err := r.Propose(ctx, &fsm.DeleteRun{Expire: runStrings(batch)}); err != nil {
+			return err
+		}
+		for _, id := range batch {
+			if run := r.Snapshot().Run(id); run == nil || !run.Result.Expired {
+				continue
+			}
+			result := before.Run(id).Result
+			for _, holder := range []uint32{result.Node, result.Copy} {
+				r.hub.Shed(before.NodeID(holder), &wire.Shed{Outputs: &wire.Executions{Run: string(id)}, MergeAttempt: result.Attempt})
+			}
+		}
+	}
+	return nil
 }
 
 func runStrings(runs []sheaf.RunID) (ids []string) {

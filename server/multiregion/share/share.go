@@ -319,6 +319,7 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 		return nil
 	}
 	res := &wire.Results{Run: string(run), Generation: r.Generation, Node: string(l.node), Session: l.session}
+	protection, awaitsCopies := snap.Protection(), !r.Status.Terminal() && snap.NeedsCopies(r)
 	for _, i := range slices.Sorted(maps.Keys(unreported)) {
 		if int(i) >= r.Partitions.Len() {
 			continue // the home has other files than this region
@@ -326,6 +327,9 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 		row := r.Partitions.Row(int(i))
 		if wire.AtHome(row.Fence) != unreported[i] || row.State != sheaf.PartitionSucceeded && row.State != sheaf.PartitionFailed {
 			continue
+		}
+		if awaitsCopies && row.State == sheaf.PartitionSucceeded && protection.IsExposed(row.Holders()) {
+			continue // the home counts what a region reports as protected
 		}
 		appendResult(res, r, i, row)
 		delete(unreported, i)

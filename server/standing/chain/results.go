@@ -25,8 +25,11 @@ func (g *graph) isUnreachable(r *state.Run) bool {
 // isLost reports whether a part of a result is gone, and not only on a node that may be about to return.
 func (g *graph) isLost(r *state.Run) bool { return g.isUnreachable(r) && g.graceLeft(r) == 0 }
 
-// isGone reports whether a run is deleted, or its result is lost.
-func (g *graph) isGone(id sheaf.RunID) bool { return g.Run(id) == nil || g.isLost(g.Run(id)) }
+// isGone reports whether a run is deleted, or its result has expired or is lost.
+func (g *graph) isGone(id sheaf.RunID) bool {
+	r := g.Run(id)
+	return r == nil || r.Result.Expired || g.isLost(r)
+}
 
 // graceLeft returns how much longer the nodes that are down with parts of a result are expected back.
 func (g *graph) graceLeft(r *state.Run) (left time.Duration) {

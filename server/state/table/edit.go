@@ -22,7 +22,7 @@ func (t *Table) Edit() *Edit { return &Edit{t: *t, owner: new(token)} }
 // Table ends the edit and returns the new table.
 func (e *Edit) Table() *Table {
 	if e.ownsNodes {
-		e.t.nodes = slices.DeleteFunc(e.t.nodes, func(c NodeCount) bool { return c.Assigned == 0 && c.Committed == 0 })
+		e.t.nodes = slices.DeleteFunc(e.t.nodes, func(c NodeCount) bool { return c == NodeCount{Node: c.Node} })
 	}
 	t := e.t
 	e.owner = nil
@@ -41,7 +41,10 @@ func (e *Edit) Counts() Counts { return e.t.counts }
 // Row returns the current row of partition i.
 func (e *Edit) Row(i int) Row { return e.t.Row(i) }
 
-// Set replaces partition i.
+// View returns the table as it is now. It is valid until the next change, and its NodeCounts may have empty entries.
+func (e *Edit) View() *Table { return &e.t }
+
+// Set replaces partition i. A row whose state or attempt changes loses its Copy, which is of the earlier attempt.
 func (e *Edit) Set(i int, r Row) {
 	if uint(i) >= uint(e.t.n) {
 		panic(fmt.Sprintf("table: partition %d of %d", i, e.t.n))
@@ -52,8 +55,11 @@ func (e *Edit) Set(i int, r Row) {
 	}
 	k := i % pageSize
 	old := p.state(k)
-	e.countOnNode(old, p.u32(colNode, k), -1)
-	e.countOnNode(r.State, r.Node, +1)
+	if old != r.State || p.u32(colAttempt, k) != r.Attempt {
+		r.Copy, r.Runner = 0, RanOnNode
+	}
+	e.countOnNodes(p, old, p.holders(k), -1)
+	e.countOnNodes(p, r.State, r.Holders(), +1)
 	if old != r.State {
 		e.move(g, p, old, r.State, 1)
 	}
@@ -185,11 +191,22 @@ func (e *Edit) delay(g *group, p *page, d int) {
 	e.t.delayed += d
 }
 
-// countOnNode adds d to the count of the node that holds a partition in state s.
-func (e *Edit) countOnNode(s sheaf.PartitionState, node uint32, d int) {
-	if node == 0 || s != sheaf.PartitionAssigned && s != sheaf.PartitionSucceeded {
-		return
+// countOnNodes adds d to the counts of the nodes that hold a partition of p in state s.
+func (e *Edit) countOnNodes(p *page, s sheaf.PartitionState, h Holders, d int) {
+	switch {
+	case h.Node == 0:
+	case s == sheaf.PartitionAssigned:
+		e.writableCount(h.Node).Assigned += uint32(d)
+	case s == sheaf.PartitionSucceeded:
+		e.writableCount(h.Node).Committed += uint32(d)
+		if h.Copy != 0 {
+			e.writableCount(h.Copy).Copies += uint32(d)
+			p.copied += uint16(d)
+		}
 	}
+}
+
+func (e *Edit) writableCount(node uint32) *NodeCount {
 	if !e.ownsNodes {
 		e.t.nodes = slices.Clone(e.t.nodes)
 		e.ownsNodes = true
@@ -198,11 +215,7 @@ func (e *Edit) countOnNode(s sheaf.PartitionState, node uint32, d int) {
 	if !ok {
 		e.t.nodes = slices.Insert(e.t.nodes, i, NodeCount{Node: node})
 	}
-	if s == sheaf.PartitionAssigned {
-		e.t.nodes[i].Assigned += uint32(d)
-	} else {
-		e.t.nodes[i].Committed += uint32(d)
-	}
+	return &e.t.nodes[i]
 }
 
 func findNode(nodes []NodeCount, node uint32) (int, bool) {

@@ -45,9 +45,9 @@ func (t *Table) storedPages() iter.Seq2[int, *page] {
 func (t *Table) Encoded() iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
 		for k, p := range t.storedPages() {
-			b := p.data
-			if b == nil {
-				b = []byte{byte(p.fill)}
+			b := []byte{byte(p.fill)}
+			if p.data != nil {
+				b = p.encoded()
 			}
 			if !yield(k, b) {
 				return
@@ -73,7 +73,7 @@ func (d *Decoder) Page(k int, b []byte) error {
 		d.e.replace(k, sheaf.PartitionState(b[0]))
 		return nil
 	}
-	if len(b) != n*rowBytes {
+	if len(b) != n*rowBytes && len(b) != n*colCopy {
 		return fmt.Errorf("page %d has %d bytes, not %d", k, len(b), n*rowBytes)
 	}
 	g := d.e.writableGroup(k / groupSize)
@@ -91,7 +91,7 @@ func (d *Decoder) Page(k int, b []byte) error {
 		if s == sheaf.PartitionPending && p.started(i) != 0 {
 			d.e.delay(g, p, 1)
 		}
-		d.e.countOnNode(s, p.u32(colNode, i), +1)
+		d.e.countOnNodes(p, s, p.holders(i), +1)
 	}
 	g.pages[k%groupSize] = p
 	return nil

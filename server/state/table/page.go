@@ -6,6 +6,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"slices"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,7 +32,14 @@ const (
 	colFailures   = 71
 	colLosses     = 72
 	colFailure    = 73
-	rowBytes      = 74
+	colCopy       = 74 // the last column; a page lacks it until it needs it
+	rowBytes      = 78
+)
+
+// colCopy has the number of the node in its low bits, and the [Runner] above them.
+const (
+	runnerShift = 30
+	copyMask    = 1<<runnerShift - 1
 )
 
 // page holds up to pageSize partitions. Without data, all of them are untouched and in the state fill.
@@ -39,6 +48,7 @@ type page struct {
 	data    []byte
 	n       uint16
 	delayed uint16 // pending partitions with a NotBeforeMs
+	copied  uint16 // succeeded partitions with a Copy
 	counts  [sheaf.PartitionStates]uint16
 	fill    sheaf.PartitionState
 	digest  atomic.Uint64 // of the encoded page; 0 until computed
@@ -54,7 +64,7 @@ func uniform(owner *token, n int, s sheaf.PartitionState) *page {
 // materialize gives a uniform page its columns.
 func (p *page) materialize() {
 	n := int(p.n)
-	p.data = make([]byte, n*rowBytes)
+	p.data = make([]byte, n*colCopy)
 	for i := range 4 * n {
 		p.data[colExit*n+i] = 0xff
 	}
@@ -67,7 +77,7 @@ func (p *page) materialize() {
 
 // clone copies the page for owner, who will write to it.
 func (p *page) clone(owner *token) *page {
-	q := &page{owner: owner, n: p.n, delayed: p.delayed, counts: p.counts, fill: p.fill}
+	q := &page{owner: owner, n: p.n, delayed: p.delayed, copied: p.copied, counts: p.counts, fill: p.fill}
 	if p.data != nil {
 		q.data = append([]byte(nil), p.data...)
 	}
@@ -80,6 +90,36 @@ func (p *page) u32(col, i int) uint32 {
 
 func (p *page) put32(col, i int, v uint32) {
 	binary.LittleEndian.PutUint32(p.data[col*int(p.n)+4*i:], v)
+}
+
+// holders reads the columns of the holders. The page has data.
+func (p *page) holders(i int) Holders {
+	h := Holders{Node: p.u32(colNode, i)}
+	if len(p.data) == int(p.n)*rowBytes {
+		v := p.u32(colCopy, i)
+		h.Copy, h.Runner = v&copyMask, Runner(v>>runnerShift)
+	}
+	return h
+}
+
+func (p *page) setHolders(i int, h Holders) {
+	p.put32(colNode, i, h.Node)
+	v, size := h.Copy|uint32(h.Runner)<<runnerShift, int(p.n)*rowBytes
+	if v != 0 && len(p.data) < size {
+		p.data = append(make([]byte, 0, size), p.data...)[:size]
+	}
+	if len(p.data) == size {
+		p.put32(colCopy, i, v)
+	}
+}
+
+// encoded returns the data of a page that has some. It leaves out an empty last column, as the levels without it do.
+func (p *page) encoded() []byte {
+	short := int(p.n) * colCopy
+	if slices.ContainsFunc(p.data[short:], func(b byte) bool { return b != 0 }) {
+		return p.data
+	}
+	return p.data[:short]
 }
 
 func (p *page) started(i int) int64 {
@@ -97,12 +137,14 @@ func (p *page) row(i int) Row {
 	if p.data == nil {
 		return initialRow(p.fill)
 	}
-	n := int(p.n)
+	n, h := int(p.n), p.holders(i)
 	r := Row{
 		State:      sheaf.PartitionState(p.data[colState*n+i]),
 		Fence:      p.u32(colFence, i),
 		Attempt:    p.u32(colAttempt, i),
-		Node:       p.u32(colNode, i),
+		Node:       h.Node,
+		Copy:       h.Copy,
+		Runner:     h.Runner,
 		Generation: binary.LittleEndian.Uint16(p.data[colGeneration*n+2*i:]),
 		Failures:   p.data[colFailures*n+i],
 		Losses:     p.data[colLosses*n+i],
@@ -123,7 +165,7 @@ func (p *page) set(i int, r *Row) {
 	binary.LittleEndian.PutUint64(p.data[8*i:], uint64(r.StartedMs))
 	p.put32(colFence, i, r.Fence)
 	p.put32(colAttempt, i, r.Attempt)
-	p.put32(colNode, i, r.Node)
+	p.setHolders(i, r.Holders())
 	p.put32(colExit, i, uint32(r.ExitCode))
 	p.put32(colDuration, i, r.DurationMs)
 	p.put32(colCPU, i, r.CPUMs)
@@ -146,7 +188,7 @@ func (p *page) hash() uint64 {
 	if p.data == nil {
 		d = xxh3.Hash([]byte{byte(p.fill), byte(p.n), byte(p.n >> 8)})
 	} else {
-		d = xxh3.Hash(p.data)
+		d = xxh3.Hash(p.encoded())
 	}
 	d = max(d, 1)
 	p.digest.Store(d)

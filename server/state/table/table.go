@@ -23,6 +23,8 @@ type Row struct {
 	Fence      uint32 // highest attempt ever placed; never decreases
 	Attempt    uint32 // valid (assigned), committed (succeeded) or failed (pending, failed); 0 if it has no result
 	Node       uint32 // number of that attempt's node; for a pending partition, its last node; 0 if there is none
+	Copy       uint32 // number of a second node that stores a succeeded or failed attempt; 0 if there is none
+	Runner     Runner
 	Generation uint16 // raised by every invalidation and retry of a committed output
 	Failures   uint8  // attempts that count against retry.attempts
 	Losses     uint8  // within this generation
@@ -66,6 +68,7 @@ type NodeCount struct {
 	Node      uint32
 	Assigned  uint32 // valid attempts in the columns, without backups
 	Committed uint32 // succeeded partitions whose output is stored there
+	Copies    uint32 // succeeded partitions whose Copy is there
 }
 
 // initialRow returns the row of an untouched partition.
@@ -125,6 +128,14 @@ func (t *Table) OnNode(node uint32) NodeCount {
 func (t *Table) IsFresh(i int) bool {
 	p, k := t.page(i/pageSize), i%pageSize
 	return p == nil || p.state(k) == sheaf.PartitionPending && (p.data == nil || p.u32(colFence, k) == 0)
+}
+
+// State returns the state of partition i. It is much faster than Row.
+func (t *Table) State(i int) sheaf.PartitionState {
+	if p := t.page(i / pageSize); p != nil {
+		return p.state(i % pageSize)
+	}
+	return sheaf.PartitionPending
 }
 
 // Row returns partition i.

@@ -9,7 +9,7 @@ import { read, runPath, send } from '../request.js';
 import { aclEnabled, missingCapabilityMessage, hasCapability } from '../permissions.js';
 import { link } from '../router.js';
 import { badge, namespaceTag, panel, runLink } from '../status.js';
-import { duration, parseBytes, pluralize, number, oneLine, size } from '../format.js';
+import { duration, parseBytes, pluralize, number, oneLine, singleCopies, size } from '../format.js';
 
 /** @typedef {import('../types').Node} Node */
 /** @typedef {import('../action.js').Action} Action */
@@ -35,6 +35,12 @@ export function view({ root, query, signal }) {
     const { data, next, total, troubled } = await read('/nodes', { troubled_first: true, per_page: perPage, next_token: pager.token }, pollSignal);
     nodes.fill(data.map(nodeRow), 'No client has joined yet.');
     pager.update(next, pluralize(total, 'node') + (troubled ? `; ${pluralize(troubled, 'needs', 'need')} a look` : ''));
+  });
+
+  const copies = h('div');
+  section('Copies', 'read-nodes', [copies], async (pollSignal) => {
+    show(copies, copyReport((await read('/copies', {}, pollSignal)).data));
+    return slowInterval;
   });
 
   const pools = table('Pools', ['Pool', 'Wanted', 'Queued', 'Running', 'State']);
@@ -70,6 +76,15 @@ export function view({ root, query, signal }) {
     regions.fill((await read('/regions/status', {}, pollSignal)).data.map(regionRow), 'This cluster is not in a federation.');
     return slowInterval;
   });
+}
+
+/** @param {import('../types').CopyReport} r */
+function copyReport(r) {
+  if (!r.reasons?.length) {
+    return h('p', { class: 'quiet' }, r.active ? 'Every result and upload is on two clients.' : 'Results have one copy. A second needs two clients of this release.');
+  }
+  return [h('p', {}, `${pluralize(r.runs, 'run')} and ${pluralize(r.uploads, 'upload')} have only one copy.`, r.repair_rate > 0 && ` Copying at ${size(r.repair_rate)}/s.`),
+    h('ul', {}, r.reasons.map((c) => h('li', { 'data-key': c.code }, singleCopies(c))))];
 }
 
 /** @param {import('../types').Server} s */

@@ -7,7 +7,7 @@ import { problemText } from '../problem.js';
 import { read, runPath, send } from '../request.js';
 import { link } from '../router.js';
 import { badge, barOrder, facts, figures, panel, partitionsLink, progress, runLink, standingLink, time } from '../status.js';
-import { amount, duration, hours, isTerminal, number, parseBytes, parseDuration, pluralize, repeatedAttempts, reserved, size } from '../format.js';
+import { amount, duration, hours, isTerminal, number, parseBytes, parseDuration, pluralize, repeatedAttempts, reserved, size, singleCopies } from '../format.js';
 import { jobFacts } from './job_facts.js';
 import { partitionLinks } from './partition_names.js';
 import { needsCommand, rerunHint } from './run_actions.js';
@@ -147,6 +147,7 @@ function runFacts(run, result) {
     ['Result', result],
     ['Reduce', run.reduce && partitionsLink(run, badge(run.reduce.state), { partition: String(run.reduce.index) })],
     ['Unreachable', run.unreached && pluralize(run.unreached, 'output')],
+    ['Copies', run.copies && (run.copies.outputs ? singleCopies(run.copies) : !run.unreached && run.partitions.succeeded + run.partitions.reused > 0 && '2')],
     ['Published', run.published && h('code', {}, run.published)],
   ];
 }
