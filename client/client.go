@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/client/serve"
 	"github.com/sheaf-run/agent/client/statedb"
 	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -26,6 +27,7 @@ import (
 
 // Client is one node of a region.
 type Client struct {
+	stamps  source.StampTable
 	cfg     Config
 	id      sheaf.NodeID
 	dir     string        // the data directory

@@ -69,7 +69,7 @@ func CutWorkingDir(mounts []*driverpb.Mount) (dir WorkingDir, others []*driverpb
 func (d WorkingDir) DirsAt(dir string) (mounts []*driverpb.Mount) {
 	for _, m := range d.Dirs {
 		mounts = append(mounts, &driverpb.Mount{Source: m.GetSource(), Target: path.Join(dir, m.GetTarget()), ReadOnly: true,
-			NoSymlinks: m.GetNoSymlinks(), Owned: m.GetOwned()})
+			NoSymlinks: m.GetNoSymlinks(), Owned: m.GetOwned(), Exclusive: m.GetExclusive(), Files: m.GetFiles()})
 	}
 	return mounts
 }

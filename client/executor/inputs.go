@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -44,7 +45,8 @@ func (d *runData) ensureInputs() *inputs {
 		return d.inputs
 	}
 	in := &inputs{
-		stager:   &stage.Stager{Links: !d.driver.HostPaths, ShardMount: sandbox.ShardMount, Unprivileged: d.user != 0},
+		stager: &stage.Stager{Links: !d.driver.HostPaths, ShardMount: sandbox.ShardMount, Unprivileged: d.user != 0,
+			SparesChangeTimes: d.job.Reuse},
 		whole:    shard.Whole(d.job.Inputs),
 		isSingle: d.spec.GetPartitions() == 1,
 	}
@@ -61,6 +63,29 @@ func (d *runData) ensureInputs() *inputs {
 	}
 	d.inputs = in
 	return in
+}
+
+// minBoundSize is the size from which mounting a file costs much less than copying it.
+const minBoundSize = 8 << 20
+
+// bindFrom returns [stage.Stager.BindFrom] for an attempt. Without root, a mount needs a user namespace, in which some programs fail, and
+// the task can no longer change its input. So a second attempt gets copies.
+func (d *runData) bindFrom(attempt uint32) int64 {
+	if d.spec.GetShare() {
+		attempt = wire.AtHome(attempt)
+	}
+	t := &d.job.Task
+	if !d.driver.Binds || t.Worker != nil || t.Workspace != nil || hasNestedInputs(d.job) ||
+		d.driver.HostPaths && wire.AttemptCount(attempt) > 1 {
+		return 0
+	}
+	return minBoundSize
+}
+
+func hasNestedInputs(job *sheaf.Job) bool {
+	return slices.ContainsFunc(job.Inputs, func(a sheaf.Input) bool {
+		return slices.ContainsFunc(job.Inputs, func(b sheaf.Input) bool { return a.Name != b.Name && sheaf.PathWithin(a.Mount, b.Mount) })
+	})
 }
 
 // hasRemoteInputs reports whether a job has inputs that must be fetched.

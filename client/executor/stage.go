@@ -39,6 +39,7 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 		Outputs: job.Outputs, Whole: true, Stager: in.stager, Reusable: !d.reduce, User: d.user,
 		ShellDir: sandbox.NeedsShellDir(job), NamedDirs: d.task.NamedDirs(job, d.driver != nil && !d.driver.HostPaths),
 	}
+	req.BindFrom = d.bindFrom(attempt)
 	req.Shard, req.Broadcasts = in.whole.CutBroadcasts(job)
 	var own sheaf.Shard
 	if full != nil {

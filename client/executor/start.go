@@ -91,6 +91,9 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 	if space := findSpace(x); space != nil {
 		s.mountSpace(start, d, space)
 		s.mountShellDir(start, x, space)
+		if start.Share != "" {
+			space.MarkExclusive(start.Mounts)
+		}
 	}
 	addMounts(start, d.files...)
 	if d.environment != nil {

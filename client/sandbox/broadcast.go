@@ -39,6 +39,7 @@ type sharedTree struct {
 	copiesDir string // see dirForCopies
 	mounts    []stage.Mount
 	watch     *stage.Watch
+	tree      *stage.Tree
 	users     atomic.Int64 // its spaces, and its run while it is current
 
 	workspaces workspacePool // unused if the task has none
@@ -50,7 +51,14 @@ func (t *sharedTree) home() string { return cmp.Or(t.copiesDir, t.dir) }
 
 // isStale reports whether a task or somebody else has changed the files.
 func (t *sharedTree) isStale() bool {
-	return t.workspaces.spoiled.Load() || t.watch.Check() != nil
+	return t.workspaces.spoiled.Load() || t.check() != nil
+}
+
+func (t *sharedTree) check() error { return cmp.Or(t.watch.Check(), t.tree.VerifyBound()) }
+
+// suits reports whether the tree serves a request. After one that needs copies, all get those.
+func (t *sharedTree) suits(q Request) bool {
+	return q.BindFrom > 0 || !slices.ContainsFunc(t.mounts, func(m stage.Mount) bool { return len(m.Files) > 0 })
 }
 
 func (t *sharedTree) release() error {
@@ -58,6 +66,7 @@ func (t *sharedTree) release() error {
 		return nil
 	}
 	t.watch.Close()
+	t.tree.Close()
 	t.trees.close()
 	return errors.Join(t.workspaces.close(), rmtree.Tree(t.dir), removeCopies(t.copiesDir))
 }
@@ -79,12 +88,12 @@ func (r *Root) addBroadcasts(ctx context.Context, s *Space, q Request) (own []st
 		r.broadcasts[q.Run] = b
 	}
 	r.mu.Unlock()
-	s.shared, err = b.acquire(ctx, func() (*sharedTree, error) { return r.stageShared(ctx, filepath.Dir(s.dir), q, shared) })
+	s.shared, err = b.acquire(ctx, q, func() (*sharedTree, error) { return r.stageShared(ctx, filepath.Dir(s.dir), q, shared) })
 	return own, err
 }
 
 // acquire returns the current tree, and stages one if there is none or it has changed.
-func (b *broadcasts) acquire(ctx context.Context, create func() (*sharedTree, error)) (*sharedTree, error) {
+func (b *broadcasts) acquire(ctx context.Context, q Request, create func() (*sharedTree, error)) (*sharedTree, error) {
 	select {
 	case b.lock <- struct{}{}:
 		defer func() { <-b.lock }()
@@ -94,7 +103,7 @@ func (b *broadcasts) acquire(ctx context.Context, create func() (*sharedTree, er
 	if b.dropped {
 		return nil, context.Canceled
 	}
-	if b.current != nil && b.current.isStale() {
+	if b.current != nil && (b.current.isStale() || !b.current.suits(q)) {
 		stale := b.current
 		b.current = nil
 		if err := stale.release(); err != nil {
@@ -127,6 +136,7 @@ func (r *Root) stageShared(ctx context.Context, runDir string, q Request, inputs
 	t := &sharedTree{dir: dir, copiesDir: r.dirForCopies(q, inputs), trees: treePool{returned: make(chan struct{}, 1)}}
 	t.users.Store(1)
 	if err := t.stage(ctx, q, inputs); err != nil {
+		t.tree.Close()
 		return nil, errors.Join(err, rmtree.Tree(dir), removeCopies(t.copiesDir))
 	}
 	return t, nil
@@ -142,7 +152,8 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 			return err
 		}
 	}
-	stager := &stage.Stager{Links: q.Stager.Links, NoHardLinks: t.copiesDir != "", Unprivileged: q.Stager.Unprivileged}
+	stager := &stage.Stager{Links: q.Stager.Links, NoHardLinks: t.copiesDir != "", Unprivileged: q.Stager.Unprivileged,
+		BindFrom: q.BindFrom, SparesChangeTimes: q.Stager.SparesChangeTimes}
 	tree, err := stager.Stage(ctx, t.home(), q.Broadcasts, inputs)
 	if err != nil {
 		return err
@@ -154,7 +165,7 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 			}
 		}
 	}
-	t.mounts = tree.Mounts
+	t.tree, t.mounts = tree, tree.Mounts
 	if t.watch, err = stage.NewWatch(t.mounts, !q.Stager.Links); err != nil {
 		return err
 	}

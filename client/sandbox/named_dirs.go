@@ -62,7 +62,7 @@ func (d *NamedDirs) mountsFor(in sheaf.Input, mounts []*driverpb.Mount, work str
 			continue
 		}
 		second := &driverpb.Mount{Source: m.GetSource(), Target: path.Join(in.Name, m.GetTarget()[len(in.Mount):]), ReadOnly: true,
-			NoSymlinks: m.GetNoSymlinks(), Owned: m.GetOwned(), IsDirectory: !d.AtHostPaths}
+			NoSymlinks: m.GetNoSymlinks(), Owned: m.GetOwned(), IsDirectory: !d.AtHostPaths, Files: m.GetFiles()}
 		if d.AtHostPaths {
 			second.Target = path.Join(work, second.GetTarget())
 		}

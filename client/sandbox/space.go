@@ -109,6 +109,7 @@ type Request struct {
 	Broadcasts         sheaf.Shard
 	Whole              bool // the shard is all inputs: they are mounted in place if possible
 	Stager             *stage.Stager
+	BindFrom           int64 // replaces that of the Stager
 	// Reusable is set if other executions of the run need the same directories, as partitions do.
 	Reusable  bool
 	ShellDir  bool             // see [NeedsShellDir]
@@ -237,7 +238,11 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) (err error) {
 
 func (s *Space) mountInputs(mounts []stage.Mount) {
 	for _, m := range mounts {
-		s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks,
+		var files []*driverpb.BoundFile
+		for _, f := range m.Files {
+			files = append(files, &driverpb.BoundFile{Source: []byte(f.Host), Name: []byte(f.Name)})
+		}
+		s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks, Files: files,
 			Owned: sheaf.PathWithin(m.Host, filepath.Join(s.dir, gatheredDir))})
 	}
 }
@@ -253,6 +258,7 @@ func (s *Space) addInputs(ctx context.Context, q Request) (err error) {
 	}
 	if !q.Whole || sheaf.ClassOf(err) == sheaf.Unsupported {
 		stager := *q.Stager
+		stager.BindFrom = q.BindFrom
 		stager.NoHardLinks = s.copiesDir != "" // stamps expect links only on the disk of the root
 		tree, err = stager.Stage(ctx, cmp.Or(s.copiesDir, s.dir), q.Shard, q.Inputs)
 	}
@@ -296,6 +302,16 @@ func (s *Space) addOutputs(q Request) error {
 	return nil
 }
 
+// MarkExclusive marks the mounts whose sources no other execution uses.
+func (s *Space) MarkExclusive(mounts []*driverpb.Mount) {
+	for _, m := range mounts {
+		isOutput := slices.ContainsFunc(s.Outputs, func(o output.Dir) bool { return o.Host == m.GetSource() })
+		if isOutput || !s.isShared(m) && (s.workspaceDir == "" || !sheaf.PathWithin(m.GetSource(), s.workspaceDir)) {
+			m.Exclusive = true
+		}
+	}
+}
+
 // NoteHostPaths records that the task finds its inputs at the sources of their mounts, so that its outputs may be named after those.
 func (s *Space) NoteHostPaths(inputs []sheaf.Input) {
 	s.Aliases = nil
@@ -330,7 +346,7 @@ func (s *Space) Verify() error {
 		return s.borrowErr
 	}
 	if s.shared != nil {
-		if err := s.shared.watch.Check(); err != nil {
+		if err := s.shared.check(); err != nil {
 			return err
 		}
 	}
@@ -347,6 +363,7 @@ func (s *Space) Verify() error {
 
 // remove removes everything except the output directories, which belong to the store.
 func (s *Space) remove() error {
+	s.tree.Close()
 	s.tree = nil // its files are below dir
 	return errors.Join(s.releaseShared(), rmtree.Tree(s.dir), removeCopies(s.copiesDir))
 }

@@ -28,6 +28,7 @@ type spare struct {
 // Release removes the files of an ended execution, except its outputs, which belong to the store. exited is set if its program has
 // certainly exited: that of a lost execution may still write to its directories.
 func (r *Root) Release(s *Space, exited bool) error {
+	s.tree.Close()
 	if err := errors.Join(s.releaseShared(), removeCopies(s.copiesDir)); err != nil {
 		return errors.Join(err, s.remove())
 	}

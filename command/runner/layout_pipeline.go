@@ -67,14 +67,14 @@ func (l *pipelineLayout) printContinuing(runs []sheaf.RunSummary) {
 }
 
 func (l *pipelineLayout) writeUnfinished(ctx context.Context, runs []sheaf.RunSummary) error {
-	return l.pipeline.WriteOutputs(ctx, l.Conn, runs, l.Dir)
+	return l.pipeline.WriteOutputs(ctx, l.downloader(), runs, l.Dir)
 }
 
 func (l *pipelineLayout) finish(ctx context.Context, runs []sheaf.RunSummary) error {
 	if l.variables != nil {
 		l.variables.report(runs)
 	}
-	write := func(dir string) error { return l.pipeline.WriteOutputs(ctx, l.Conn, runs, dir) }
+	write := func(dir string) error { return l.pipeline.WriteOutputs(ctx, l.downloader(), runs, dir) }
 	err := l.pipeline.Finish(ctx, l.Conn, runs, l.Dir, l.rescue(ctx, runs, write(l.Dir), write))
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/job/download"
 	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
@@ -149,6 +150,15 @@ func (s *session) watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 			return runs, err
 		}
 	}
+}
+
+// downloader reads the files of a local agent directly. It takes those that the agent will not need again.
+func (s *session) downloader() *download.Downloader {
+	d := &download.Downloader{UI: s.UI, Conn: s.Conn, Client: s.conn.Client()}
+	if s.On.Local {
+		d.OpenLocal, d.KeepsLocal = s.conn.Agent().OpenOutput, s.keepsRuns() || !s.pipeline.IsSingle
+	}
+	return d
 }
 
 // finish delivers the results of runs that have ended, and deletes the earlier runs that they supersede.

@@ -127,8 +127,8 @@ type Config struct {
 	// StagingDir is where this node may hard-link input files. If it is empty, the stamps of large files miss an edit in place
 	// that keeps their size, modification time and samples.
 	StagingDir string
-	// StampDir, unless it is "", keeps the stamps of the large files that were read whole, for later processes.
-	StampDir string
+	// Stamps, unless it is nil, keeps stamps for later processes.
+	Stamps *StampTable
 
 	// TaskEnv has the variables that exec tasks inherit on this node, as NAME=value. They say where a task's programs are.
 	TaskEnv []string

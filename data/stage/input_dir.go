@@ -27,6 +27,7 @@ type inputDir struct {
 	host      string
 	mountRoot bool // mounted directly from root
 	canLink   bool // links may work
+	bound     []BoundFile
 
 	rootFD, hostFD int
 	currentDir     string // the directory of srcFD and dstFD

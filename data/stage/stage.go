@@ -2,7 +2,8 @@
 // be mounted read-only at the input's mount.
 //
 // Files are hard links if links are allowed and both sides are on the same file system, otherwise reflinks, otherwise
-// copies. A symlink to a file in the source becomes that file. A link to a directory stays a link if its target is
+// copies. Large files may be mounted instead; see [Stager.BindFrom].
+// A symlink to a file in the source becomes that file. A link to a directory stays a link if its target is
 // within the same atom, and is left out otherwise. A link out of the source, and any entry that is neither a file nor a directory,
 // is an error that names it. If links are allowed, an input that a shard takes as a whole is mounted from its
 // original location, including its links. The content is that seen by the split: each atom's identity is checked when
@@ -97,6 +98,10 @@ type Stager struct {
 	Links bool
 	// NoHardLinks leaves only the mounts of Links. A link would give its original a new change time.
 	NoHardLinks bool
+	// BindFrom, unless it is 0, is the size from which a file is not copied, but left to the driver as one of [Mount.Files].
+	BindFrom int64
+	// SparesChangeTimes prefers such mounts, and a few small copies, to hard links. A later listing then need not read the files again.
+	SparesChangeTimes bool
 	// Unprivileged means that the task runs as the user of its restricted sources, so that the kernel checks what it reads in a mount.
 	Unprivileged bool
 	// ShardFile, if set, writes the shard as the task's SHEAF_SHARD_FILE.
@@ -117,6 +122,7 @@ type Mount struct {
 	ReadOnly bool
 	// NoSymlinks means that Host is the original directory of a local input. A link in its path is new, and may lead anywhere.
 	NoSymlinks bool
+	Files      []BoundFile
 }
 
 // Tree is a shard that was staged.
@@ -130,6 +136,7 @@ type Tree struct {
 
 	dir    string
 	linked []linkedFile
+	bound  []boundFile
 	whole  []wholeAtom
 }
 
@@ -145,12 +152,14 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 	}
 	l := &layout{ctx: ctx, links: s.Links, hardLinks: s.Links && !s.NoHardLinks, unprivileged: s.Unprivileged, stdin: s.Stdin,
 		tree: &Tree{dir: dir}, inputs: make([]*inputDir, len(inputs)), hostDirFD: noDir, fetched: map[string]fetchedFile{}}
+	l.bindFrom, l.sparesChangeTimes = s.BindFrom, s.SparesChangeTimes
 	err := l.stage(shard, inputs)
 	if err == nil && s.ShardFile != nil {
 		err = s.writeShard(l.tree, shard)
 	}
 	l.close()
 	if err != nil {
+		l.tree.Close()
 		return nil, errors.Join(fmt.Errorf("stage inputs of partition %d: %w", shard.Index, err), rmtree.Tree(dir))
 	}
 	return l.tree, nil
@@ -227,6 +236,10 @@ type layout struct {
 	hostDir      string // the directory of this host that hostDirFD is open for
 	hostDirFD    int
 	fetched      map[string]fetchedFile // fetched files that are not staged yet, by path in the tree
+
+	bindFrom, sparedBytes int64
+	sparedFiles           int
+	sparesChangeTimes     bool
 }
 
 func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
@@ -254,7 +267,7 @@ func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
 		}
 	}
 	for _, input := range l.inputs {
-		m := Mount{Host: input.host, Target: input.in.Mount, ReadOnly: true}
+		m := Mount{Host: input.host, Target: input.in.Mount, ReadOnly: true, Files: input.bound}
 		if input.mountRoot {
 			m = input.in.rootMount(input.root)
 		}

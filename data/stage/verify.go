@@ -1,6 +1,7 @@
 package stage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +53,7 @@ func (w *wholeAtom) verify() error {
 // their content with the originals. Copies are independent of the originals and were checked while they were created.
 // The error has class Conflict and names the file.
 func (t *Tree) Verify() error {
-	if err := t.Stdin.verify(); err != nil {
+	if err := cmp.Or(t.Stdin.verify(), t.VerifyBound()); err != nil {
 		return err
 	}
 	base, fd, last := noDir, noDir, ""
@@ -94,6 +95,7 @@ func (t *Tree) Verify() error {
 
 // Remove deletes the files that Stage created.
 func (t *Tree) Remove() error {
+	t.Close()
 	if t.dir == "" {
 		return nil
 	}

@@ -535,7 +535,11 @@ type Mount struct {
 	// user.
 	Owned bool `protobuf:"varint,6,opt,name=owned,proto3" json:"owned,omitempty"`
 	// The target is relative, and an empty directory of the working directory. The source is an input.
-	IsDirectory   bool `protobuf:"varint,7,opt,name=is_directory,json=isDirectory,proto3" json:"is_directory,omitempty"`
+	IsDirectory bool `protobuf:"varint,7,opt,name=is_directory,json=isDirectory,proto3" json:"is_directory,omitempty"`
+	// The source is a directory that only this execution uses. The driver may move its content while the execution runs.
+	Exclusive bool `protobuf:"varint,8,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	// Only for a driver with the attribute driver.NAME.binds: large files that the driver mounts read-only on empty ones in the source.
+	Files         []*BoundFile `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -619,6 +623,72 @@ func (x *Mount) GetIsDirectory() bool {
 	return false
 }
 
+func (x *Mount) GetExclusive() bool {
+	if x != nil {
+		return x.Exclusive
+	}
+	return false
+}
+
+func (x *Mount) GetFiles() []*BoundFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type BoundFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        []byte                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"` // on the host; its path has no symbolic links
+	Name          []byte                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`     // relative to the mount
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BoundFile) Reset() {
+	*x = BoundFile{}
+	mi := &file_driver_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BoundFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BoundFile) ProtoMessage() {}
+
+func (x *BoundFile) ProtoReflect() protoreflect.Message {
+	mi := &file_driver_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BoundFile.ProtoReflect.Descriptor instead.
+func (*BoundFile) Descriptor() ([]byte, []int) {
+	return file_driver_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *BoundFile) GetSource() []byte {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+func (x *BoundFile) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
 // Start begins one execution. Config and env are expanded.
 type Start struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -658,7 +728,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_driver_proto_msgTypes[10]
+	mi := &file_driver_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -670,7 +740,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[10]
+	mi := &file_driver_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -683,7 +753,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{10}
+	return file_driver_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Start) GetExecution() string {
@@ -863,7 +933,7 @@ type Tracing struct {
 
 func (x *Tracing) Reset() {
 	*x = Tracing{}
-	mi := &file_driver_proto_msgTypes[11]
+	mi := &file_driver_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -875,7 +945,7 @@ func (x *Tracing) String() string {
 func (*Tracing) ProtoMessage() {}
 
 func (x *Tracing) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[11]
+	mi := &file_driver_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -888,7 +958,7 @@ func (x *Tracing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tracing.ProtoReflect.Descriptor instead.
 func (*Tracing) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{11}
+	return file_driver_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Tracing) GetRoots() [][]byte {
@@ -952,7 +1022,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_driver_proto_msgTypes[12]
+	mi := &file_driver_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1034,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[12]
+	mi := &file_driver_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1047,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{12}
+	return file_driver_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Cut) GetExecution() string {
@@ -1011,7 +1081,7 @@ type Traced struct {
 
 func (x *Traced) Reset() {
 	*x = Traced{}
-	mi := &file_driver_proto_msgTypes[13]
+	mi := &file_driver_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1093,7 @@ func (x *Traced) String() string {
 func (*Traced) ProtoMessage() {}
 
 func (x *Traced) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[13]
+	mi := &file_driver_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1106,7 @@ func (x *Traced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Traced.ProtoReflect.Descriptor instead.
 func (*Traced) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{13}
+	return file_driver_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Traced) GetExecution() string {
@@ -1066,7 +1136,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_driver_proto_msgTypes[14]
+	mi := &file_driver_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1148,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[14]
+	mi := &file_driver_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1161,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{14}
+	return file_driver_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Worker) GetStdout() string {
@@ -1120,7 +1190,7 @@ type Devices struct {
 
 func (x *Devices) Reset() {
 	*x = Devices{}
-	mi := &file_driver_proto_msgTypes[15]
+	mi := &file_driver_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1202,7 @@ func (x *Devices) String() string {
 func (*Devices) ProtoMessage() {}
 
 func (x *Devices) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[15]
+	mi := &file_driver_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1215,7 @@ func (x *Devices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Devices.ProtoReflect.Descriptor instead.
 func (*Devices) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{15}
+	return file_driver_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Devices) GetNames() []string {
@@ -1181,7 +1251,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_driver_proto_msgTypes[16]
+	mi := &file_driver_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1263,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[16]
+	mi := &file_driver_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1276,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{16}
+	return file_driver_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Stop) GetExecution() string {
@@ -1246,7 +1316,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_driver_proto_msgTypes[17]
+	mi := &file_driver_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1328,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[17]
+	mi := &file_driver_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1341,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{17}
+	return file_driver_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Command) GetBody() isCommand_Body {
@@ -1372,7 +1442,7 @@ type Measure struct {
 
 func (x *Measure) Reset() {
 	*x = Measure{}
-	mi := &file_driver_proto_msgTypes[18]
+	mi := &file_driver_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1454,7 @@ func (x *Measure) String() string {
 func (*Measure) ProtoMessage() {}
 
 func (x *Measure) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[18]
+	mi := &file_driver_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1467,7 @@ func (x *Measure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Measure.ProtoReflect.Descriptor instead.
 func (*Measure) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{18}
+	return file_driver_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Measure) GetExecutions() []string {
@@ -1425,7 +1495,7 @@ type Samples struct {
 
 func (x *Samples) Reset() {
 	*x = Samples{}
-	mi := &file_driver_proto_msgTypes[19]
+	mi := &file_driver_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1507,7 @@ func (x *Samples) String() string {
 func (*Samples) ProtoMessage() {}
 
 func (x *Samples) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[19]
+	mi := &file_driver_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1520,7 @@ func (x *Samples) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Samples.ProtoReflect.Descriptor instead.
 func (*Samples) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{19}
+	return file_driver_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Samples) GetList() []*Sample {
@@ -1478,7 +1548,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_driver_proto_msgTypes[20]
+	mi := &file_driver_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1560,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[20]
+	mi := &file_driver_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1573,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{20}
+	return file_driver_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Sample) GetExecution() string {
@@ -1539,7 +1609,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_driver_proto_msgTypes[21]
+	mi := &file_driver_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1551,7 +1621,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[21]
+	mi := &file_driver_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1564,7 +1634,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{21}
+	return file_driver_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Flow) GetExecution() string {
@@ -1592,7 +1662,7 @@ type Started struct {
 
 func (x *Started) Reset() {
 	*x = Started{}
-	mi := &file_driver_proto_msgTypes[22]
+	mi := &file_driver_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1674,7 @@ func (x *Started) String() string {
 func (*Started) ProtoMessage() {}
 
 func (x *Started) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[22]
+	mi := &file_driver_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1687,7 @@ func (x *Started) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Started.ProtoReflect.Descriptor instead.
 func (*Started) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{22}
+	return file_driver_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Started) GetExecution() string {
@@ -1652,7 +1722,7 @@ type Log struct {
 
 func (x *Log) Reset() {
 	*x = Log{}
-	mi := &file_driver_proto_msgTypes[23]
+	mi := &file_driver_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +1734,7 @@ func (x *Log) String() string {
 func (*Log) ProtoMessage() {}
 
 func (x *Log) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[23]
+	mi := &file_driver_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +1747,7 @@ func (x *Log) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Log.ProtoReflect.Descriptor instead.
 func (*Log) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{23}
+	return file_driver_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Log) GetExecution() string {
@@ -1727,7 +1797,7 @@ type Exited struct {
 
 func (x *Exited) Reset() {
 	*x = Exited{}
-	mi := &file_driver_proto_msgTypes[24]
+	mi := &file_driver_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1809,7 @@ func (x *Exited) String() string {
 func (*Exited) ProtoMessage() {}
 
 func (x *Exited) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[24]
+	mi := &file_driver_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1822,7 @@ func (x *Exited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exited.ProtoReflect.Descriptor instead.
 func (*Exited) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{24}
+	return file_driver_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Exited) GetExecution() string {
@@ -1876,7 +1946,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_driver_proto_msgTypes[25]
+	mi := &file_driver_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1888,7 +1958,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[25]
+	mi := &file_driver_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1901,7 +1971,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{25}
+	return file_driver_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Event) GetBody() isEvent_Body {
@@ -2002,7 +2072,7 @@ type Commands struct {
 
 func (x *Commands) Reset() {
 	*x = Commands{}
-	mi := &file_driver_proto_msgTypes[26]
+	mi := &file_driver_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +2084,7 @@ func (x *Commands) String() string {
 func (*Commands) ProtoMessage() {}
 
 func (x *Commands) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[26]
+	mi := &file_driver_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +2097,7 @@ func (x *Commands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commands.ProtoReflect.Descriptor instead.
 func (*Commands) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{26}
+	return file_driver_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Commands) GetCommands() []*Command {
@@ -2054,7 +2124,7 @@ type Events struct {
 
 func (x *Events) Reset() {
 	*x = Events{}
-	mi := &file_driver_proto_msgTypes[27]
+	mi := &file_driver_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2136,7 @@ func (x *Events) String() string {
 func (*Events) ProtoMessage() {}
 
 func (x *Events) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[27]
+	mi := &file_driver_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2149,7 @@ func (x *Events) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Events.ProtoReflect.Descriptor instead.
 func (*Events) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{27}
+	return file_driver_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Events) GetEvents() []*Event {
@@ -2104,7 +2174,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_driver_proto_msgTypes[28]
+	mi := &file_driver_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2186,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[28]
+	mi := &file_driver_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2199,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{28}
+	return file_driver_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Fault) GetClass() string {
@@ -2187,7 +2257,7 @@ type Stdin struct {
 
 func (x *Stdin) Reset() {
 	*x = Stdin{}
-	mi := &file_driver_proto_msgTypes[29]
+	mi := &file_driver_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2269,7 @@ func (x *Stdin) String() string {
 func (*Stdin) ProtoMessage() {}
 
 func (x *Stdin) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[29]
+	mi := &file_driver_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2282,7 @@ func (x *Stdin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stdin.ProtoReflect.Descriptor instead.
 func (*Stdin) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{29}
+	return file_driver_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Stdin) GetPath() []byte {
@@ -2283,7 +2353,7 @@ const file_driver_proto_rawDesc = "" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\fR\x05state\"+\n" +
 	"\x0fRecoverResponse\x12\x18\n" +
-	"\arunning\x18\x01 \x03(\tR\arunning\"\xc6\x01\n" +
+	"\arunning\x18\x01 \x03(\tR\arunning\"\x96\x02\n" +
 	"\x05Mount\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
@@ -2292,7 +2362,12 @@ const file_driver_proto_rawDesc = "" +
 	"\vno_symlinks\x18\x05 \x01(\bR\n" +
 	"noSymlinks\x12\x14\n" +
 	"\x05owned\x18\x06 \x01(\bR\x05owned\x12!\n" +
-	"\fis_directory\x18\a \x01(\bR\visDirectory\"\x9b\x06\n" +
+	"\fis_directory\x18\a \x01(\bR\visDirectory\x12\x1c\n" +
+	"\texclusive\x18\b \x01(\bR\texclusive\x120\n" +
+	"\x05files\x18\t \x03(\v2\x1a.sheaf.driver.v1.BoundFileR\x05files\"7\n" +
+	"\tBoundFile\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\fR\x06source\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name\"\x9b\x06\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +
@@ -2443,7 +2518,7 @@ func file_driver_proto_rawDescGZIP() []byte {
 	return file_driver_proto_rawDescData
 }
 
-var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_driver_proto_goTypes = []any{
 	(*FingerprintRequest)(nil),  // 0: sheaf.driver.v1.FingerprintRequest
 	(*FingerprintResponse)(nil), // 1: sheaf.driver.v1.FingerprintResponse
@@ -2455,64 +2530,66 @@ var file_driver_proto_goTypes = []any{
 	(*Known)(nil),               // 7: sheaf.driver.v1.Known
 	(*RecoverResponse)(nil),     // 8: sheaf.driver.v1.RecoverResponse
 	(*Mount)(nil),               // 9: sheaf.driver.v1.Mount
-	(*Start)(nil),               // 10: sheaf.driver.v1.Start
-	(*Tracing)(nil),             // 11: sheaf.driver.v1.Tracing
-	(*Cut)(nil),                 // 12: sheaf.driver.v1.Cut
-	(*Traced)(nil),              // 13: sheaf.driver.v1.Traced
-	(*Worker)(nil),              // 14: sheaf.driver.v1.Worker
-	(*Devices)(nil),             // 15: sheaf.driver.v1.Devices
-	(*Stop)(nil),                // 16: sheaf.driver.v1.Stop
-	(*Command)(nil),             // 17: sheaf.driver.v1.Command
-	(*Measure)(nil),             // 18: sheaf.driver.v1.Measure
-	(*Samples)(nil),             // 19: sheaf.driver.v1.Samples
-	(*Sample)(nil),              // 20: sheaf.driver.v1.Sample
-	(*Flow)(nil),                // 21: sheaf.driver.v1.Flow
-	(*Started)(nil),             // 22: sheaf.driver.v1.Started
-	(*Log)(nil),                 // 23: sheaf.driver.v1.Log
-	(*Exited)(nil),              // 24: sheaf.driver.v1.Exited
-	(*Event)(nil),               // 25: sheaf.driver.v1.Event
-	(*Commands)(nil),            // 26: sheaf.driver.v1.Commands
-	(*Events)(nil),              // 27: sheaf.driver.v1.Events
-	(*Fault)(nil),               // 28: sheaf.driver.v1.Fault
-	(*Stdin)(nil),               // 29: sheaf.driver.v1.Stdin
-	nil,                         // 30: sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	(*BoundFile)(nil),           // 10: sheaf.driver.v1.BoundFile
+	(*Start)(nil),               // 11: sheaf.driver.v1.Start
+	(*Tracing)(nil),             // 12: sheaf.driver.v1.Tracing
+	(*Cut)(nil),                 // 13: sheaf.driver.v1.Cut
+	(*Traced)(nil),              // 14: sheaf.driver.v1.Traced
+	(*Worker)(nil),              // 15: sheaf.driver.v1.Worker
+	(*Devices)(nil),             // 16: sheaf.driver.v1.Devices
+	(*Stop)(nil),                // 17: sheaf.driver.v1.Stop
+	(*Command)(nil),             // 18: sheaf.driver.v1.Command
+	(*Measure)(nil),             // 19: sheaf.driver.v1.Measure
+	(*Samples)(nil),             // 20: sheaf.driver.v1.Samples
+	(*Sample)(nil),              // 21: sheaf.driver.v1.Sample
+	(*Flow)(nil),                // 22: sheaf.driver.v1.Flow
+	(*Started)(nil),             // 23: sheaf.driver.v1.Started
+	(*Log)(nil),                 // 24: sheaf.driver.v1.Log
+	(*Exited)(nil),              // 25: sheaf.driver.v1.Exited
+	(*Event)(nil),               // 26: sheaf.driver.v1.Event
+	(*Commands)(nil),            // 27: sheaf.driver.v1.Commands
+	(*Events)(nil),              // 28: sheaf.driver.v1.Events
+	(*Fault)(nil),               // 29: sheaf.driver.v1.Fault
+	(*Stdin)(nil),               // 30: sheaf.driver.v1.Stdin
+	nil,                         // 31: sheaf.driver.v1.FingerprintResponse.AttributesEntry
 }
 var file_driver_proto_depIdxs = []int32{
-	30, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	31, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
 	7,  // 1: sheaf.driver.v1.RecoverRequest.known:type_name -> sheaf.driver.v1.Known
-	9,  // 2: sheaf.driver.v1.Start.mounts:type_name -> sheaf.driver.v1.Mount
-	15, // 3: sheaf.driver.v1.Start.devices:type_name -> sheaf.driver.v1.Devices
-	29, // 4: sheaf.driver.v1.Start.stdin:type_name -> sheaf.driver.v1.Stdin
-	14, // 5: sheaf.driver.v1.Start.worker:type_name -> sheaf.driver.v1.Worker
-	11, // 6: sheaf.driver.v1.Start.tracing:type_name -> sheaf.driver.v1.Tracing
-	10, // 7: sheaf.driver.v1.Command.start:type_name -> sheaf.driver.v1.Start
-	16, // 8: sheaf.driver.v1.Command.stop:type_name -> sheaf.driver.v1.Stop
-	21, // 9: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
-	12, // 10: sheaf.driver.v1.Command.cut:type_name -> sheaf.driver.v1.Cut
-	18, // 11: sheaf.driver.v1.Command.measure:type_name -> sheaf.driver.v1.Measure
-	20, // 12: sheaf.driver.v1.Samples.list:type_name -> sheaf.driver.v1.Sample
-	22, // 13: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
-	23, // 14: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
-	24, // 15: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
-	13, // 16: sheaf.driver.v1.Event.traced:type_name -> sheaf.driver.v1.Traced
-	19, // 17: sheaf.driver.v1.Event.samples:type_name -> sheaf.driver.v1.Samples
-	17, // 18: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
-	25, // 19: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
-	0,  // 20: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
-	2,  // 21: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
-	4,  // 22: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
-	6,  // 23: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
-	26, // 24: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
-	1,  // 25: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
-	3,  // 26: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
-	5,  // 27: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
-	8,  // 28: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
-	27, // 29: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
-	25, // [25:30] is the sub-list for method output_type
-	20, // [20:25] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	10, // 2: sheaf.driver.v1.Mount.files:type_name -> sheaf.driver.v1.BoundFile
+	9,  // 3: sheaf.driver.v1.Start.mounts:type_name -> sheaf.driver.v1.Mount
+	16, // 4: sheaf.driver.v1.Start.devices:type_name -> sheaf.driver.v1.Devices
+	30, // 5: sheaf.driver.v1.Start.stdin:type_name -> sheaf.driver.v1.Stdin
+	15, // 6: sheaf.driver.v1.Start.worker:type_name -> sheaf.driver.v1.Worker
+	12, // 7: sheaf.driver.v1.Start.tracing:type_name -> sheaf.driver.v1.Tracing
+	11, // 8: sheaf.driver.v1.Command.start:type_name -> sheaf.driver.v1.Start
+	17, // 9: sheaf.driver.v1.Command.stop:type_name -> sheaf.driver.v1.Stop
+	22, // 10: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
+	13, // 11: sheaf.driver.v1.Command.cut:type_name -> sheaf.driver.v1.Cut
+	19, // 12: sheaf.driver.v1.Command.measure:type_name -> sheaf.driver.v1.Measure
+	21, // 13: sheaf.driver.v1.Samples.list:type_name -> sheaf.driver.v1.Sample
+	23, // 14: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
+	24, // 15: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
+	25, // 16: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
+	14, // 17: sheaf.driver.v1.Event.traced:type_name -> sheaf.driver.v1.Traced
+	20, // 18: sheaf.driver.v1.Event.samples:type_name -> sheaf.driver.v1.Samples
+	18, // 19: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
+	26, // 20: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
+	0,  // 21: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
+	2,  // 22: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
+	4,  // 23: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
+	6,  // 24: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
+	27, // 25: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
+	1,  // 26: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
+	3,  // 27: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
+	5,  // 28: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
+	8,  // 29: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
+	28, // 30: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
+	26, // [26:31] is the sub-list for method output_type
+	21, // [21:26] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_driver_proto_init() }
@@ -2520,14 +2597,14 @@ func file_driver_proto_init() {
 	if File_driver_proto != nil {
 		return
 	}
-	file_driver_proto_msgTypes[17].OneofWrappers = []any{
+	file_driver_proto_msgTypes[18].OneofWrappers = []any{
 		(*Command_Start)(nil),
 		(*Command_Stop)(nil),
 		(*Command_Flow)(nil),
 		(*Command_Cut)(nil),
 		(*Command_Measure)(nil),
 	}
-	file_driver_proto_msgTypes[25].OneofWrappers = []any{
+	file_driver_proto_msgTypes[26].OneofWrappers = []any{
 		(*Event_Started)(nil),
 		(*Event_Log)(nil),
 		(*Event_Exited)(nil),
@@ -2540,7 +2617,7 @@ func file_driver_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_driver_proto_rawDesc), len(file_driver_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -174,6 +174,9 @@ func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, er
 	} else {
 		missing = append(missing, "private mounts and read-only inputs (need root and Linux 5.12)")
 	}
+	if d.canBind() {
+		attrs["driver.exec.binds"] = "true"
+	}
 	if len(missing) > 0 {
 		attrs["driver.exec.missing"] = strings.Join(missing, "; ")
 	}

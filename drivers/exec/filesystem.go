@@ -94,7 +94,12 @@ func (t *slot) mountFilesystem(f *filesystem, handle string, mounts []*driverpb.
 		}
 		dirs = append(dirs, detachedMount{m.GetTarget(), fd})
 	}
-	leave, err := t.enterView(handle, mounts, len(files) > 0)
+	bound, err := detachBound(mounts, f.workDir.DirsAt(f.dir))
+	if dirs = append(dirs, bound...); err != nil {
+		closeMounts(files)
+		return err
+	}
+	leave, err := t.enterView(handle, mounts, len(files)+len(bound) > 0)
 	f.close = func() {
 		leave()
 		closeMounts(files)

@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/exec/loader"
 	"github.com/sheaf-run/agent/drivers/oomscore"
 	"github.com/sheaf-run/agent/drivers/proctree"
 	"github.com/sheaf-run/agent/internal/localexec"
@@ -44,6 +45,7 @@ type child struct {
 	sampler     *sampler // nil with cgroups, and outside a local agent
 
 	environments []string // linked into dir
+	toLoad       []loader.Mount
 
 	finished chan struct{} // releases the thread that forked it; nil if that is the slot's
 }
@@ -129,6 +131,9 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	}
 	defer files.close()
 	c.dir, c.workDir = files.dir, files.workDir
+	if t.hostNS < 0 {
+		c.toLoad = loaderMounts(e.start.GetMounts())
+	}
 	if err := c.openPipes(); err != nil {
 		return nil, err
 	}
@@ -305,10 +310,14 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *localexec.Shell,
 	if err != nil {
 		return err
 	}
-	if err := c.tracing.begin(start, c.dir, attr); err != nil {
+	if err := c.tracing.begin(start, c.dir, len(c.toLoad) > 0, attr); err != nil {
 		return err
 	}
-	c.pid, err = syscall.ForkExec(program, append([]string{cfg.Command}, cfg.Args...), attr)
+	argv := append([]string{cfg.Command}, cfg.Args...)
+	if len(c.toLoad) > 0 {
+		program, argv = loader.Path, loader.Command(c.toLoad, program, argv, attr)
+	}
+	c.pid, err = syscall.ForkExec(program, argv, attr)
 	if errors.Is(err, syscall.ENOEXEC) && isText(program, c.dir) { // shells run such scripts themselves
 		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)
 	}

@@ -75,7 +75,7 @@ func (t *tracing) isOrphaned() bool { return t != nil && t.thread.IsOrphaned() }
 const noRing = "UV_USE_IO_URING"
 
 // begin prepares the calling thread to fork a traced program in a working directory, and completes its variables. t may be nil.
-func (t *tracing) begin(start *driverpb.Start, dir string, attr *syscall.ProcAttr) error {
+func (t *tracing) begin(start *driverpb.Start, dir string, hasLoader bool, attr *syscall.ProcAttr) error {
 	if t == nil || t.err != nil {
 		return nil
 	}
@@ -89,6 +89,7 @@ func (t *tracing) begin(start *driverpb.Start, dir string, attr *syscall.ProcAtt
 		attr.Env = append(slices.Clip(attr.Env), noRing+"=0")
 	}
 	settings := t.settingsFor(start, dir, attr.Env)
+	settings.HasLoader = hasLoader
 	if settings.User == 0 && reflect.DeepEqual(settings, t.settings) { // saves a round trip; with a user, the directory is opened
 		return nil
 	}

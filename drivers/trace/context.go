@@ -17,12 +17,12 @@ type context struct {
 	aroundCopies []string // on copies, the directories of Settings.Own, which have those
 	openFiles    func() map[string]bool
 
-	withSystem, withConnections bool // see Settings
+	withSystem, withConnections, hasLoader bool // see Settings
 }
 
 func newContext(r *run, s Settings) (context, error) {
 	d, err := openDisk(s)
-	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, oldDir: s.OldDir, withSystem: s.System, withConnections: s.Connections}
+	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, oldDir: s.OldDir, hasLoader: s.HasLoader, withSystem: s.System, withConnections: s.Connections}
 	for _, dir := range filepath.SplitList(s.Path) {
 		c.searchDirs = append(c.searchDirs, filepath.Clean(dir))
 	}

@@ -26,6 +26,7 @@ type recorder struct {
 	memory         *memory // nil before the end of a worker's first request
 
 	scratchEntries int // see isScratch
+	programs       int // that its processes have tried to execute
 	startingShells int // that have yet to probe Settings.OldDir
 
 	probedPrograms      map[string]bool // the paths in directories of PATH that were probed, also those that do not count

@@ -41,6 +41,8 @@ type Settings struct {
 	Kind   Kind
 	// System has the system files count that the task reads. Connections has its trace note a TCP connection.
 	System, Connections bool
+	// HasLoader says that the first program is not the task's, and only mounts files for the second.
+	HasLoader bool
 	// Private is the directory that Sheaf has made for the task, or "". HostPrivate is its path outside the task's mounts.
 	Private, HostPrivate string
 	Roots, Own           []string // see deps.Scope

@@ -96,6 +96,10 @@ func (w *watcher) handleCall(pid int) (waits bool) {
 	if number == unix.SYS_EXECVE {
 		// Without a tracer its calls would fail, so it dies with that. Its children inherit the option, which the driver must not have.
 		_ = ptrace(unix.PTRACE_SETOPTIONS, pid, traceOptions|unix.PTRACE_O_EXITKILL)
+		w.task.programs++
+	}
+	if w.task.hasLoader && w.task.programs < 2 {
+		return false
 	}
 	switch c, handle := (call{tracee{pid, &w.buf}, args, w.task}), handlers[number]; {
 	case number == unix.SYS_PTRACE, number == unix.SYS_WAIT4, number == unix.SYS_CLONE && args[0]&unix.CLONE_UNTRACED != 0:

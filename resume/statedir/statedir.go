@@ -40,6 +40,7 @@ var ErrLocked = errors.New("its state is locked")
 // Dir is the locked state directory of one command.
 type Dir struct {
 	Path     string
+	opened   time.Time
 	lock     *filelock.Claim
 	warn     func(...string) // nil unless it was described to a user
 	removals sync.WaitGroup  // of a temporary directory that had the last run before this one
@@ -182,7 +183,7 @@ func open(path string, timeout time.Duration) (*Dir, error) {
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	return &Dir{Path: path, lock: lock}, nil
+	return &Dir{opened: time.Now(), Path: path, lock: lock}, nil
 }
 
 // Lock locks a file that other users may lock too, until it is closed. Its holder may remove it.

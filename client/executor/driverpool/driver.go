@@ -14,6 +14,8 @@ type Driver struct {
 	// HostPaths means that its tasks see the host's file system directly. They get the host's paths, and copies of the inputs, which they
 	// may modify.
 	HostPaths bool
+	// Binds means that it mounts single files of inputs, even with HostPaths.
+	Binds bool
 	// NoSignals means that its tasks cannot receive signals.
 	NoSignals bool
 

@@ -49,6 +49,7 @@ func (d *Driver) attribute(name string) string {
 func (d *Driver) setFingerprint(n sheaf.NodeDriver) {
 	d.health.fingerprint = n
 	d.HostPaths = d.attribute("mounts") == "none"
+	d.Binds = d.attribute("binds") == "true"
 	d.NoSignals = d.attribute("signals") == "none"
 }
 

@@ -14,16 +14,12 @@ import (
 )
 
 // newTable prepares the table of results of a run. It returns nil if the run has neither rows nor a sweep.
-func newTable(ctx context.Context, c *api.Client, run sheaf.RunID, partitions sheaf.Ranges) (*resulttable.Table, error) {
-	details, _, err := c.Run(ctx, string(run), api.Read{})
-	if err != nil {
-		return nil, err
-	}
-	columns := details.Job.Split.Columns()
+func newTable(ctx context.Context, c *api.Client, run *api.Run, partitions sheaf.Ranges) *resulttable.Table {
+	columns := run.Job.Split.Columns()
 	if columns == nil {
-		return nil, nil
+		return nil
 	}
-	return resulttable.New(columns, listPartitions(ctx, c, run, partitions, details.Job.Split)), nil
+	return resulttable.New(columns, listPartitions(ctx, c, run.ID, partitions, run.Job.Split))
 }
 
 // listPartitions returns the partitions of a run, in order.

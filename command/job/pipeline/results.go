@@ -120,11 +120,10 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 }
 
 // WriteOutputs writes the outputs of each successful run to the subdirectory of dir, or of the bucket, that is named after its job.
-func (p *Pipeline) WriteOutputs(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) (err error) {
+func (p *Pipeline) WriteOutputs(ctx context.Context, d *download.Downloader, runs []sheaf.RunSummary, dir string) (err error) {
 	if dir == "" && p.Bucket == nil {
 		return nil
 	}
-	d := download.Downloader{UI: p.UI, Conn: conn, Client: p.Client}
 	for i, s := range runs {
 		job := p.Jobs[i]
 		if s.Status == sheaf.RunSucceeded && hasResults(job) {

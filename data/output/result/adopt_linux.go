@@ -46,3 +46,8 @@ func attributeNames(f *os.File) ([]byte, bool) {
 	}
 	return names[:max(n, 0)], err == nil
 }
+
+func hasHoles(info os.FileInfo) bool {
+	st, ok := info.Sys().(*syscall.Stat_t)
+	return !ok || st.Blocks*512 < info.Size()
+}

@@ -32,6 +32,8 @@ const (
 	readyList = stagingDir + "/.ready.json"
 	// installingList: the earlier result is gone, and the staged files are being moved into place.
 	installingList = stagingDir + "/.installing.json"
+	// keptList names the files of the earlier result that belong to the staged one too, and stay where they are.
+	keptList = stagingDir + "/.kept"
 	// legacyStaging has the incomplete files of versions up to 0.2.
 	legacyStaging = ".partial"
 )
@@ -45,6 +47,11 @@ type destination struct {
 	sum  *Summary
 	// interrupt, if not nil, is called before each change to the directory. An error stops the writer as a kill would.
 	interrupt func() error
+
+	memo *memo // may be nil
+	// kept has the files of the directory's own result that the commit leaves alone. With keepsAllNested, those are all in its directories.
+	kept           nameSet
+	keepsAllNested bool
 }
 
 // commit replaces the earlier result with the staged one. It does nothing unless that is complete.
@@ -54,6 +61,12 @@ func (d *destination) commit(ctx context.Context) error {
 		return err
 	}
 	if next != nil {
+		if d.kept == nil {
+			if d.kept, err = readKept(d.root); err != nil {
+				return err
+			}
+		}
+		defer func() { d.kept, d.keepsAllNested = nil, false }()
 		if err := d.clear(ctx, next.header); err != nil {
 			return fmt.Errorf("remove the earlier result: %w", err)
 		}

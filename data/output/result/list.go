@@ -76,10 +76,11 @@ func (e *entry) setOrigin(partition int, attempt uint32) {
 
 // list writes manifest.json incrementally: one JSON document with a line per file.
 type list struct {
-	f    *os.File
-	buf  *bufio.Writer
-	line bytes.Buffer
-	n    int
+	f      *os.File
+	buf    *bufio.Writer
+	line   bytes.Buffer
+	n      int
+	nested int // of those, the files in directories
 }
 
 func newList(root *os.Root, h header) (*list, error) {
@@ -125,6 +126,9 @@ func (l *list) add(name string, e entry, parts func(func(sheaf.Part) error) erro
 	}
 	l.line.Reset()
 	l.n++
+	if strings.Contains(name, "/") {
+		l.nested++
+	}
 	if l.n > 1 {
 		l.line.WriteByte(',')
 	}

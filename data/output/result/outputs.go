@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -22,6 +23,7 @@ type download struct {
 	line    *output.Line
 	name    string // path in the directory
 	sum     string
+	parts   string // see [entry.PartsSHA256]; only with a keeper
 	reused  bool
 	fetched int64 // bytes
 	done    chan struct{}
@@ -64,9 +66,13 @@ func (w *writer) writeOutputs(ctx context.Context) error {
 			var destDir *directory
 			defer func() { destDir.close() }()
 			for j := range todo {
-				err := ctx.Err()
-				if err != nil {
+				isKept, err := w.keeper.keepOutput(j)
+				if err = cmp.Or(ctx.Err(), err); err != nil {
 					return err
+				}
+				if isKept {
+					close(j.done)
+					continue
 				}
 				if destDir, err = w.openParent(j.name, destDir); err != nil {
 					return fmt.Errorf("create directory of %q: %w", j.name, err)
@@ -104,6 +110,7 @@ func (w *writer) writeOutputs(ctx context.Context) error {
 }
 
 func (w *writer) addToList(j *download) error {
+	w.keeper.noteJoined(j)
 	w.sum.Files++
 	w.sum.Bytes += j.line.Size
 	if j.reused {

@@ -97,7 +97,7 @@ func (d *destination) retireFailed(ctx context.Context, old *priorResult, to str
 	return d.retire(ctx, failed, to, false)
 }
 
-// eachFile calls fn for the listed files that exist, and leaveDir after the last file of each directory. It follows no links.
+// eachFile calls fn for the listed files that exist and are not kept, and leaveDir after the last file of each directory. It follows no links.
 func (d *destination) eachFile(old *priorResult, leaveDir func(dir string), fn func(listedFile) error) error {
 	var dir *os.Root // nil if it is gone
 	current := ""
@@ -111,7 +111,11 @@ func (d *destination) eachFile(old *priorResult, leaveDir func(dir string), fn f
 		}
 	}
 	defer leave()
-	return old.each(false, func(name string, e entry) (err error) {
+	isOwn := old.dir() == "."
+	return old.each(isOwn && d.keepsAllNested, func(name string, e entry) (err error) {
+		if isOwn && d.kept.has(name) {
+			return nil
+		}
 		if parent := path.Join(old.dir(), path.Dir(name)); parent != current {
 			leave()
 			current = parent
@@ -155,7 +159,7 @@ func (d *destination) unchanged(ctx context.Context, old *priorResult, f listedF
 		return sum != "" && sum == digest(ctx, d.root, path.Join(old.dir(), path.Dir(f.name), f.Link), buf)
 	case f.Size == unknownSize:
 		return f.info.ModTime().Sub(old.modTime).Abs() < legacyTableDelay
-	case f.Size == 0 && f.info.Size() == 0:
+	case f.Size == 0 && f.info.Size() == 0, d.memo.has(fileKey(f.name, f.SHA256, f.info)):
 		return true
 	}
 	if staged, err := d.root.Lstat(stagingDir + "/" + f.name); err == nil && os.SameFile(staged, f.info) {

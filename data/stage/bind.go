@@ -1,0 +1,104 @@
+package stage
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxBound limits the mounts of one tree, since each makes a namespace more costly.
+const maxBound = 256
+
+// A tree with [Stager.SparesChangeTimes] copies at most so much instead of linking it.
+const maxSparedBytes, maxSparedFiles = 32 << 20, 256
+
+// BoundFile is a file that the driver mounts on an empty one.
+type BoundFile struct {
+	Host string
+	Name string // relative to the mount
+}
+
+// boundFile is one that is verified after the run.
+type boundFile struct {
+	file       *os.File
+	host, path string // host is "" for a fetched file
+	stat       fileState
+}
+
+func (l *layout) wouldBind(size int64) bool {
+	return l.bindFrom > 0 && size >= l.bindFrom && len(l.tree.bound) < maxBound
+}
+
+// avoidsLink reports whether a file of a local input is mounted or copied, although it could be linked.
+func (l *layout) avoidsLink(input *inputDir, name string) bool {
+	var st unix.Stat_t
+	if !l.sparesChangeTimes || unix.Fstatat(input.srcFD, name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
+		return false
+	}
+	if l.wouldBind(st.Size) {
+		return true
+	}
+	// A copy would belong to this process, and not to a user who may read the original.
+	if l.unprivileged || l.sparedFiles == maxSparedFiles || l.sparedBytes+st.Size > maxSparedBytes {
+		return false
+	}
+	l.sparedFiles, l.sparedBytes = l.sparedFiles+1, l.sparedBytes+st.Size
+	return true
+}
+
+// bind has an open file mounted on its empty copy, named dstName in the directory entered last. It reports whether that is possible.
+func (l *layout) bind(input *inputDir, fd int, dstName, treePath string, stat fileState) bool {
+	self := "/proc/self/fd/" + strconv.Itoa(fd)
+	host, err := os.Readlink(self)
+	b := boundFile{host: host, path: treePath, stat: stat}
+	if input.fetcher() != nil && err == nil { // the cache may remove its own name
+		dir, _ := filepath.EvalSymlinks(l.tree.dir)
+		b.host, host = "", filepath.Join(dir, "bound"+strconv.Itoa(len(l.tree.bound)))
+		err = unix.Linkat(unix.AT_FDCWD, self, unix.AT_FDCWD, host, unix.AT_SYMLINK_FOLLOW)
+	}
+	if err == nil {
+		fd, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+	}
+	if err != nil {
+		return false
+	}
+	b.file = os.NewFile(uintptr(fd), treePath)
+	l.tree.bound = append(l.tree.bound, b)
+	input.bound = append(input.bound, BoundFile{Host: host, Name: path.Join(input.currentDir, dstName)})
+	return true
+}
+
+// VerifyBound is the part of [Tree.Verify] for the files that the driver mounts. It may be called concurrently.
+func (t *Tree) VerifyBound() error {
+	for _, b := range t.bound {
+		info, err := b.file.Stat()
+		if err != nil {
+			return stageError(b.path, err)
+		}
+		// The driver finds the file by its name, so it may have mounted one that has replaced it.
+		if named, err := os.Lstat(b.host); err == nil {
+			info = named
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return stageError(b.path, err)
+		}
+		if now := (fileState{info.Size(), info.ModTime().UnixNano()}); now != b.stat {
+			return changedError(b.path, b.stat, now)
+		}
+	}
+	return nil
+}
+
+// Close releases the files that the driver mounts. t may be nil.
+func (t *Tree) Close() {
+	if t == nil {
+		return
+	}
+	for _, b := range t.bound {
+		_ = b.file.Close() // only read
+	}
+}

@@ -1,0 +1,61 @@
+package exec
+
+import (
+	"fmt"
+	"os"
+	osexec "os/exec"
+	"path"
+	"slices"
+	"sync"
+	"syscall"
+
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/exec/loader"
+	"github.com/sheaf-run/agent/drivers/mount"
+	"github.com/sheaf-run/agent/drivers/proctree"
+)
+
+// The large files of an input are mounted on empty ones. With a view, that is one more mount. Without, the program gets a user namespace.
+
+// canBind reports whether the driver mounts such files. Landlock forbids that, and root without mounts would lose its permissions.
+func (d *Driver) canBind() bool {
+	return d.Runtime == nil && (d.views.canMount() || d.isolation == nil && os.Geteuid() != 0 && canLoad())
+}
+
+// canLoad reports whether a loader works. A system may allow user namespaces, and yet no mounts in them.
+var canLoad = sync.OnceValue(func() bool {
+	attr := &syscall.ProcAttr{Sys: &syscall.SysProcAttr{}}
+	args := loader.Command([]loader.Mount{{Source: "/dev/null", Target: "/dev/zero"}}, "", nil, attr)
+	wait, err := proctree.StartHelper(&osexec.Cmd{Path: loader.Path, Args: args, Env: attr.Env, SysProcAttr: attr.Sys})
+	return err == nil && wait() == nil
+})
+
+// loaderMounts returns what a loader has to mount. An input becomes a mount of its own, so that the program cannot rename it into an output,
+// which would then have the empty files.
+func loaderMounts(mounts []*driverpb.Mount) (list []loader.Mount) {
+	for _, m := range mounts {
+		if len(m.GetFiles()) > 0 {
+			list = append(list, loader.Mount{Source: m.GetSource(), Target: m.GetSource()})
+		}
+		for _, f := range m.GetFiles() {
+			list = append(list, loader.Mount{Source: string(f.GetSource()), Target: path.Join(m.GetSource(), string(f.GetName()))})
+		}
+	}
+	return list
+}
+
+// detachBound opens the files while paths refer to the host. The caller must release the result, even after an error.
+func detachBound(mounts ...[]*driverpb.Mount) (files []detachedMount, _ error) {
+	for _, m := range slices.Concat(mounts...) {
+		for _, f := range m.GetFiles() {
+			target := path.Join(m.GetTarget(), string(f.GetName()))
+			fd, _, err := mount.Hold(&driverpb.Mount{Source: string(f.GetSource()), Target: target, ReadOnly: true, NoSymlinks: true},
+				mount.WithoutBelow)
+			if err != nil {
+				return files, fmt.Errorf("mount %s: %w", target, err)
+			}
+			files = append(files, detachedMount{target, fd})
+		}
+	}
+	return files, nil
+}
