@@ -15,6 +15,7 @@ type checkedMount struct {
 	Source, Target string
 	Device, Inode  uint64
 	ByEngine       bool // any mount of an engine, whose daemon may see other files
+	isDir          bool
 }
 
 func newCheckedMount(m *driverpb.Mount) (checkedMount, error) {
@@ -26,6 +27,26 @@ func newCheckedMount(m *driverpb.Mount) (checkedMount, error) {
 	var st unix.Stat_t
 	err = unix.Fstat(int(source.Fd()), &st)
 	return checkedMount{Source: m.GetSource(), Target: m.GetTarget(), Device: st.Dev, Inode: st.Ino}, err
+}
+
+// statMounts returns the checks for all mounts.
+func (c *container) statMounts() (checked []checkedMount, _ error) {
+	for _, m := range c.mounts {
+		var st unix.Stat_t
+		if err := unix.Stat(m.GetSource(), &st); err != nil {
+			return nil, fmt.Errorf("mount %s: source %s: %w", m.GetTarget(), m.GetSource(), err)
+		}
+		checked = append(checked, checkedMount{Source: m.GetSource(), Target: m.GetTarget(), Device: st.Dev, Inode: st.Ino,
+			isDir: st.Mode&unix.S_IFMT == unix.S_IFDIR})
+	}
+	return checked, nil
+}
+
+// checkAllMounts has init check that a container still has the files of the task.
+func (c *container) checkAllMounts() error {
+	checked, err := c.statMounts()
+	c.task.Mounts = append(c.task.Mounts, checked...)
+	return err
 }
 
 // verify runs in the container.

@@ -44,6 +44,9 @@ func (c *container) resolve(likeContainerd bool) error {
 	}
 	var mounts []*driverpb.Mount // of those with one target, the last counts
 	add := func(source, target string) { mounts = append(mounts, &driverpb.Mount{Source: source, Target: target}) }
+	addOwn := func(source, target string) {
+		mounts = append(mounts, &driverpb.Mount{Source: source, Target: target, Exclusive: true})
+	}
 	// Programs and their arguments may spell a path of the host with or without its links. A write to a spelling that is not mounted
 	// would end in the container's own files.
 	addHostPath := func(p string) (resolved string) {
@@ -56,8 +59,8 @@ func (c *container) resolve(likeContainerd bool) error {
 		return resolved
 	}
 	if !c.conf.WritableRoot {
-		add(c.Tmp, "/tmp")
-		add(c.Tmp, "/var/tmp")
+		addOwn(c.Tmp, "/tmp")
+		addOwn(c.Tmp, "/var/tmp")
 	}
 	dir, imageDir := in.InWorkspace(others), path.Clean("/"+c.img.config.WorkingDir)
 	switch {
@@ -71,7 +74,7 @@ func (c *container) resolve(likeContainerd bool) error {
 		if dir = workPath; !c.conf.Shell {
 			c.imageDir = imageDir
 		}
-		add(c.Dir, dir)
+		addOwn(c.Dir, dir)
 	case c.conf.Cwd != "" || likeContainerd || len(in.Files) == 0 && imageDir != "/":
 		dir = cmp.Or(c.conf.Cwd, imageDir)
 		for _, m := range in.Files {
@@ -79,7 +82,7 @@ func (c *container) resolve(likeContainerd bool) error {
 		}
 	default:
 		dir = workPath
-		add(c.Dir, dir)
+		addOwn(c.Dir, dir)
 	}
 	for _, p := range c.conf.HostPaths {
 		addHostPath(p)

@@ -5,6 +5,7 @@
 // first program in a container is this binary (init.go), which executes the task's program with exactly its arguments and variables.
 //
 // A local run without Apptainer uses rootless runc or crun in its place (oci.go), or else Docker or Podman (engine.go).
+// With each of them, a container may run one task after another (pool.go).
 package containerexec
 
 import (
@@ -70,6 +71,7 @@ type Driver struct {
 
 	lastStart atomic.Pointer[time.Time] // of a container of the engine
 
+	pool       pool
 	fetcher    *containerd.Fetcher
 	ociRuntime string // the path of runc or crun, if that replaces Apptainer
 
@@ -191,6 +193,7 @@ func (d *Driver) CachedDigest(_ context.Context, ref string) string {
 
 // Release lets the cache remove an image that no run uses.
 func (d *Driver) Release(_ context.Context, handle string) error {
+	d.pool.release(handle)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if img := d.prepared[handle]; img != nil {

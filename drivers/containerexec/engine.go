@@ -140,14 +140,18 @@ func (c *container) engineUser(e *engine.Engine) (flags []string) {
 			flags = append(flags, "--group-add="+strconv.Itoa(group))
 		}
 	}
-	hasName := slices.ContainsFunc(c.task.Env, func(v string) bool { return strings.HasPrefix(v, "USER=") })
-	if !e.IsRootless && os.Geteuid() != 0 && !hasName { // the image has no account with the user's ID, so Python's getpass would fail
-		c.task.Env = append(c.task.Env, "USER="+cmp.Or(os.Getenv("USER"), "sheaf"))
-	}
 	for _, name := range capabilities {
 		flags = append(flags, "--cap-add="+name)
 	}
 	return append(flags, "--user="+user)
+}
+
+// addUserName sets USER: the image has no account with the user's ID, so Python's getpass would fail.
+func (c *container) addUserName(e *engine.Engine) {
+	hasName := slices.ContainsFunc(c.task.Env, func(v string) bool { return strings.HasPrefix(v, "USER=") })
+	if !e.IsRootless && os.Geteuid() != 0 && !hasName {
+		c.task.Env = append(c.task.Env, "USER="+cmp.Or(os.Getenv("USER"), "sheaf"))
+	}
 }
 
 // handleVolumes keeps a write from ending in a VOLUME of the image, which Docker removes with the container. Docker can neither omit such
@@ -182,16 +186,16 @@ func findMount(mounts []*driverpb.Mount, target string) (_ *driverpb.Mount, sour
 // engineMounts returns the flags for the mounts, and has init check each: a daemon that sees other files than the user would otherwise run
 // the task on those.
 func (c *container) engineMounts() (flags []string, _ error) {
+	checked, err := c.statMounts()
+	if err != nil {
+		return nil, err
+	}
 	for i, m := range c.mounts {
-		var st unix.Stat_t
-		if err := unix.Stat(m.GetSource(), &st); err != nil {
-			return nil, fmt.Errorf("mount %s: source %s: %w", m.GetTarget(), m.GetSource(), err)
-		}
-		c.task.Mounts = append(c.task.Mounts,
-			checkedMount{Source: m.GetSource(), Target: m.GetTarget(), Device: st.Dev, Inode: st.Ino, ByEngine: true})
+		checked[i].ByEngine = true
+		c.task.Mounts = append(c.task.Mounts, checked[i])
 		// The user could not remove a mount point that a daemon has created in another mount.
 		if parent, point := findMount(c.mounts[:i], m.GetTarget()); parent != nil {
-			if err := createMountPoint(point, st.Mode&unix.S_IFMT == unix.S_IFDIR); err != nil {
+			if err := createMountPoint(point, checked[i].isDir); err != nil {
 				return nil, fmt.Errorf("mount %s: %w", m.GetTarget(), err)
 			}
 		}

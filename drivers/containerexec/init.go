@@ -38,7 +38,10 @@ type task struct {
 	Supervise, AwaitBackground bool
 	BackgroundTimeoutMs        int64
 
-	// The rest is for engines.
+	// IsPooled replaces the program: init runs the tasks that come on its stdin.
+	IsPooled bool
+
+	// The rest is for engines and pooled containers.
 	MemoryLimit int64
 	Volumes     []string            // that Docker has mounted
 	User        *syscall.Credential // if init is another user
@@ -66,7 +69,7 @@ func InitMain() int {
 		return 1
 	}
 	if driver != nil {
-		driver.sendReport(code)
+		driver.sendReport(driver.finish(code))
 	}
 	return code
 }
@@ -78,10 +81,13 @@ func execute(control *os.File, fds descriptors, driver *driverConn) (exitCode in
 	if err := errors.Join(err, control.Truncate(0), unix.Dup3(fds.stderr, 2, 0), unix.Close(fds.stderr)); err != nil {
 		return 0, fmt.Errorf("start the container: %w", err)
 	}
+	unix.CloseOnExec(fds.control)
+	if t.IsPooled {
+		return 0, serveTasks(t, fds)
+	}
 	if len(t.Argv) == 0 {
 		return 0, nil
 	}
-	unix.CloseOnExec(fds.control)
 	program, err := t.prepare()
 	if err != nil {
 		return 0, err

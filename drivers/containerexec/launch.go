@@ -48,6 +48,8 @@ func (runtime) WorkDir(configJSON []byte) (string, error) {
 	return conf.WorkDir, nil
 }
 
+func (r runtime) Shutdown() { r.pool.shutdown() }
+
 func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 	conf, err := parseConfig(l.Start.GetConfigJson())
 	if err != nil {
@@ -76,6 +78,19 @@ func (d *Driver) command(c *container) (*exec.Command, error) {
 			return nil, err
 		}
 	}
+	if d.Engine != nil {
+		c.addUserName(d.Engine)
+	}
+	if layout := d.poolLayout(c); layout != nil {
+		if command, err := d.pool.command(d, c, layout); !errors.Is(err, errCannotLend) {
+			return command, err
+		}
+	}
+	return d.runtimeCommand(c)
+}
+
+// runtimeCommand returns the command that starts a new container.
+func (d *Driver) runtimeCommand(c *container) (*exec.Command, error) {
 	build := c.apptainerCommand
 	if d.ociRuntime != "" {
 		build = c.ociCommand
@@ -106,6 +121,9 @@ func (c *container) apptainerCommand() (*exec.Command, error) {
 		"--no-mount", "home,tmp,cwd,hostfs"}
 	if c.Start.GetNetwork() != sheaf.NetworkHost {
 		argv = append(argv, "--net", "--network", "none")
+	}
+	if c.task.IsPooled { // so that init can kill all other processes
+		argv = append(argv, "--pid", "--no-init")
 	}
 	if usesGPUs(c.Start) {
 		argv = append(argv, "--nv")

@@ -35,6 +35,7 @@ type report struct {
 	Killed, OutOfMemory bool
 	CPU                 time.Duration
 	PeakMemory          int64
+	IsClean             bool `json:",omitempty"` // a pooled container is as it was before the task
 
 	Sample *sample `json:",omitempty"` // if it is set, the task still runs, and nothing else is
 }
@@ -55,9 +56,9 @@ var (
 
 // relay is the driver's end of the socket.
 type relay struct {
-	listener    *net.UnixListener
-	files       []int  // for init; closed once they are sent
-	killCommand func() // ends the wait for the engine
+	listener    *net.UnixListener // nil in a pooled container
+	files       []int             // for init; closed once they are sent
+	killCommand func()            // ends the wait for the engine
 	done        chan struct{}
 
 	// These are valid after done.
@@ -217,8 +218,10 @@ func (r *relay) finish(x *driverpb.Exited, program string) {
 	}
 	conn, stopped := r.conn, r.stopped
 	r.mu.Unlock()
-	_ = r.listener.Close() // perhaps again
-	if conn != nil {       // the container may have outlived the command, and must not write after its result
+	if r.listener != nil {
+		_ = r.listener.Close() // perhaps again
+	}
+	if conn != nil { // the container may have outlived the command, and must not write after its result
 		_, _ = conn.CloseWrite(), conn.SetReadDeadline(time.Now().Add(removalTimeout))
 	}
 	<-r.done

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	goruntime "runtime"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -19,6 +20,16 @@ import (
 // backgroundPoll is how often init checks whether the background processes of a program have ended.
 const backgroundPoll = 10 * time.Millisecond
 
+// stopSignals receives the signals that would end init. The driver signals the program itself.
+var stopSignals = sync.OnceValue(func() chan os.Signal {
+	stopped := make(chan os.Signal, 1)
+	signal.Notify(stopped, unix.SIGTERM, unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGABRT, unix.SIGALRM, unix.SIGUSR1, unix.SIGUSR2)
+	return stopped
+})
+
+// chownIgnored installs its filter for the first task.
+var chownIgnored = sync.OnceValue(ignoreChown)
+
 // supervise runs the program as a child of PID 1, and returns its exit code. When init exits, the kernel kills all other processes of the
 // container. driver is nil without an engine.
 func supervise(program string, t task, fds descriptors, driver *driverConn) (int, error) {
@@ -27,9 +38,11 @@ func supervise(program string, t task, fds descriptors, driver *driverConn) (int
 	if err != nil {
 		return 0, err
 	}
-	// The driver signals the program itself. These only have to leave init alive.
-	stopped := make(chan os.Signal, 1)
-	signal.Notify(stopped, unix.SIGTERM, unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGABRT, unix.SIGALRM, unix.SIGUSR1, unix.SIGUSR2)
+	stopped := stopSignals()
+	select {
+	case <-stopped: // it was meant for an earlier task
+	default:
+	}
 	unix.CloseOnExec(fds.stdin)
 	unix.CloseOnExec(fds.stdout)
 	files := []uintptr{uintptr(fds.stdin), uintptr(fds.stdout), 2}
@@ -38,11 +51,16 @@ func supervise(program string, t task, fds descriptors, driver *driverConn) (int
 		return 0, err
 	}
 	_ = unix.Close(fds.stdin) // so that its writer notices when the program stops reading
+	_ = unix.Close(fds.stdout)
 	if driver != nil {
 		go driver.runSignals(stopped)
 		go driver.runMeter(t.MemoryLimit)
 	}
-	code := awaitExit(pid)
+	var usage unix.Rusage
+	code := awaitExit(pid, &usage)
+	if driver != nil {
+		driver.maxRSS = usage.Maxrss
+	}
 	waiting := background.Begin(t.BackgroundTimeoutMs, func(line string) { _, _ = os.Stderr.WriteString(line) })
 	for t.AwaitBackground {
 		left := findInSession(pid)
@@ -74,7 +92,7 @@ func restrictThread(t task) (*syscall.SysProcAttr, error) {
 		return sys, nil
 	}
 	if os.Geteuid() == 0 {
-		_ = ignoreChown() // without seccomp, only the programs that call chown fail
+		_ = chownIgnored() // without seccomp, only the programs that call chown fail
 	}
 	var keep [2]unix.CapUserData
 	if t.MayWriteAll {
@@ -87,10 +105,10 @@ func restrictThread(t task) (*syscall.SysProcAttr, error) {
 func exitCode(s syscall.Signal) int { return 128 + int(s) }
 
 // awaitExit reaps processes until pid has ended, and returns its exit code.
-func awaitExit(pid int) int {
+func awaitExit(pid int, usage *unix.Rusage) int {
 	for {
 		var status unix.WaitStatus
-		ended, err := unix.Wait4(-1, &status, 0, nil)
+		ended, err := unix.Wait4(-1, &status, 0, usage)
 		switch {
 		case err != nil && !errors.Is(err, unix.EINTR):
 			return 1 // not possible while pid is a child

@@ -43,7 +43,7 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	closeFD(c.pidfd)
 	c.pidfd = -1
 	status, usage, err := e.wait(c.pid)
-	if (c.inPlace || e.start.GetAwaitBackground()) && e.start.GetWorker() == nil && !t.session.driver.RuntimeHasDaemon {
+	if (c.inPlace || e.start.GetAwaitBackground()) && e.start.GetWorker() == nil && !t.isElsewhere(c) {
 		if failure := t.awaitBackground(e, c); status == 0 {
 			status = failure // its files may be incomplete, so it has not succeeded
 		}

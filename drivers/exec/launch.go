@@ -26,7 +26,7 @@ import (
 
 // child is a started program.
 type child struct {
-	pid         int
+	pid         int     // 0 if a [Resident] runs it
 	session     int     // its pid; 0 once the session was found empty, because the ID may then be reused
 	since       uint64  // the earliest start time of its processes; 0 with cgroups
 	pidfd       int     // or its substitute from openExitFD
@@ -231,7 +231,8 @@ func (t *slot) forkChild(e *execution, c *child, cfg *config, files *filesystem,
 	c.startTime = time.Now()
 	switch d := t.session.driver; {
 	case d.Runtime != nil:
-		l := Launch{Start: e.start, Dir: c.dir, Tmp: t.tmp.path, Stdio: attr.Files, MemoryLimit: t.sampledLimit(e), Kill: e.killChild}
+		l := Launch{Start: e.start, Dir: c.dir, Tmp: t.tmp.path, Scratch: filepath.Dir(t.work.path), Stdio: attr.Files,
+			MemoryLimit: t.sampledLimit(e), Kill: e.killChild}
 		err = c.forkRuntime(d.Runtime, l, attr)
 	case d.isolation != nil:
 		err = t.forkIsolated(e.start, c, attr, cfg, files.defaultEnv)
@@ -257,7 +258,7 @@ func (t *slot) registerChild(e *execution, c *child) {
 	c.session = c.pid
 	e.tracing = t.tracing
 	e.probe.Store(new(t.newProbe(c)))
-	if t.session.driver.RuntimeHasDaemon {
+	if t.isElsewhere(c) {
 		c.session = 0 // what is left of it is not killed
 		e.setChild(c)
 		return

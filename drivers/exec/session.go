@@ -110,6 +110,9 @@ func (s *session) shutdown() {
 	s.idle = nil
 	s.mu.Unlock()
 	s.slots.Wait()
+	if r := s.driver.Runtime; r != nil {
+		r.Shutdown()
+	}
 	if s.orphans != nil {
 		s.orphans.close()
 	}
@@ -217,7 +220,7 @@ func (e *execution) sendSignal(signal syscall.Signal) {
 	if e.signal != syscall.SIGKILL {
 		e.signal = signal
 	}
-	if e.pid > 0 {
+	if e.pid > 0 || e.command != nil {
 		e.kill(signal) // it has not been reaped, so the pid is still its own
 	}
 	if signal == syscall.SIGKILL {
@@ -269,16 +272,16 @@ func (e *execution) kill(signal syscall.Signal) {
 func (e *execution) wait(pid int) (status syscall.WaitStatus, usage syscall.Rusage, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.pid = 0
+	e.pid, e.command = 0, nil
 	if e.killTimer != nil {
 		e.killTimer.Stop()
 	}
-	for {
-		_, err = syscall.Wait4(pid, &status, 0, &usage)
-		if err != syscall.EINTR {
-			return status, usage, err
+	for pid != 0 {
+		if _, err = syscall.Wait4(pid, &status, 0, &usage); err != syscall.EINTR {
+			break
 		}
 	}
+	return status, usage, err
 }
 
 // send sends an event, or drops it if the event stream is closed.
