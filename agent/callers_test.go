@@ -52,6 +52,9 @@ func hostileMessages(victim string) map[string]proto.Message {
 			Attempt: []uint32{1}},
 		wire.Nodes_ReadFile_FullMethodName:   &wire.ReadFileRequest{Run: "r", Attempt: 1, Output: "out", Path: []byte("a")},
 		wire.Nodes_ReadResult_FullMethodName: &wire.ReadResultRequest{Run: "r", MergeAttempt: 1},
+		wire.Nodes_Pull_FullMethodName: &wire.PullRequest{
+			Outputs: &wire.Executions{Run: "r", First: []uint32{0}, Count: []uint32{1}, Attempt: []uint32{1}},
+		},
 	}
 }
 

@@ -59,7 +59,7 @@ func (c *Client) freeSpace() (int64, error) {
 }
 
 // roomForCopies implements [holder.Room]. What can be fetched again makes way for copies.
-func (c *Client) roomForCopies(p *components, isRepair bool) (bytes int64, refusal string) {
+func (c *Client) roomForCopies(p *components, isRepair bool) (bytes int64, rejection string) {
 	if c.disk.IsTemporary() {
 		return 0, "has no data directory"
 	}

@@ -67,6 +67,7 @@ var fieldDecisions = map[string]decision{
 	"Reuse":         {level.First, inScope, verbatim, notInPoolKey, homeOnly, printed},
 	"Isolation":     {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Backups":       {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Copies":        {level.First, afterRun, verbatim, notInPoolKey, copied, printed}, // below level.Copies every job has one copy
 	"Meta":          {level.First, afterRun, filledIn, notInPoolKey, copied, printed},
 	"Compat":        {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"After":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},

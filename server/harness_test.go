@@ -384,6 +384,9 @@ func (f *fakeClient) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 			out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: b.Expected.Outputs,
 				MergeAttempt: b.Expected.MergeAttempt, Reason: "the disk is empty"}}}
 		}
+	case *wire.FromServer_Fetch:
+		fetched := &wire.Fetched{Id: b.Fetch.Id, Kept: b.Fetch.Outputs, Result: b.Fetch.MergeAttempt > 0}
+		out <- &wire.FromClient{Body: &wire.FromClient_Fetched{Fetched: fetched}}
 	case *wire.FromServer_End:
 		run := sheaf.RunID(b.End.Run)
 		f.update(func() { f.ended[run] = f.ended[run] || b.End.Delete }) // the end of a run may follow its deletion

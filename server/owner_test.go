@@ -199,6 +199,7 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 	}
 	f.connect(nil)
 	h.submit(t, "r", job(func(j *sheaf.Job) {
+		j.Copies = 1 // the other node has no session, and so takes no copy
 		j.Count, j.Split = 0, &sheaf.Split{Glob: "/*", BatchSize: 1}
 		j.Inputs = []sheaf.Input{{Name: "in", Source: "file:///data", Mount: "/in"}}
 		j.Outputs = []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion}}

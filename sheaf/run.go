@@ -40,7 +40,7 @@ type RunStub struct {
 	Started    *time.Time      `json:"started,omitempty"`   // time of its first placement
 	Ended      *time.Time      `json:"ended,omitempty"`     // when it reached a final status
 	Stuck      string          `json:"stuck,omitempty"`     // why nothing of it runs; only in summaries, and lists with active runs first
-	Unreached  int             `json:"unreached,omitempty"` // committed outputs that are lost or on nodes that are down; in lists, of finished runs
+	Unreached  int             `json:"unreached,omitempty"` // of a finished run: outputs that are lost or on nodes that are down
 
 	Submitter string       `json:"submitter,omitempty"` // name of the caller's token or certificate
 	Totals    *UsageTotals `json:"totals,omitempty"`    // of all attempts; absent if the run was submitted below level 8
@@ -62,6 +62,7 @@ type RunSummary struct {
 	Failures     []ErrorGroup    `json:"failures,omitempty"`      // grouped by message, at most 10
 	Warnings     []string        `json:"warnings,omitempty"`      // from the split and from checks during the run
 	Conflict     *OutputConflict `json:"conflict,omitempty"`      // the first one found between committed outputs: the merge will fail
+	Unreached    int             `json:"unreached,omitempty"`     // committed outputs that are lost or on nodes that are down
 	Copies       *SingleCopies   `json:"copies,omitempty"`        // of a finished run; absent with one client, or with copies = 1
 	ResultSHA    string          `json:"result_sha,omitempty"`    // digest of the sealed result's manifest
 	Published    string          `json:"published,omitempty"`     // URL of the published manifest, or of the CAR file

@@ -116,8 +116,8 @@ func (c *Collector) collect(ctx context.Context, wanted int64) error {
 	}
 	bytes, files := c.Limits.excess(u)
 	isOverLimit := bytes > 0 || files > 0
-	if lacking := wanted - u.FreeBytes; lacking <= u.Bytes { // otherwise nothing would help
-		bytes = max(bytes, lacking)
+	if missing := wanted - u.FreeBytes; missing <= u.Bytes { // otherwise nothing would help
+		bytes = max(bytes, missing)
 	}
 	if bytes > 0 {
 		freed, err := c.Shrink(ctx, bytes)

@@ -240,7 +240,7 @@ var byRows = []string{
 
 // byCommand lists the commands that the method command has a case for.
 var byCommand = []string{"apply_plan", "commit_partitions", "release", "invalidate_output", "node_prepare_failed", "set_operator",
-	"move_outputs", "adopt_outputs", "raise_level"}
+	"move_outputs", "change_copies", "adopt_outputs", "raise_level"}
 
 // TestEveryCommandIsCovered fails if a kind of command is in none of these lists, or in both.
 func TestEveryCommandIsCovered(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/network/delivery"
+	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
@@ -147,12 +149,44 @@ func (s *step) swapHolders(n *state.Node) {
 	}
 }
 
+// IsExempt reports whether a run need not wait for copies, because its files go elsewhere before it ends.
+func IsExempt(p state.Protection, r *state.Run) bool {
+	if _, isDelivered := delivery.ForJob(r.Job); isDelivered {
+		return true
+	}
+	publish := r.Job.Publish
+	if publish == nil || publish.Direct || publish.IsSelective() || r.Result.Superseded {
+		return false
+	}
+	for n := range p.Nodes() {
+		if s, ok := match.Destination(&n.Node, publish.To, r.Job.Namespace); ok && s.Scheme == "file" && !s.Shared {
+			return false
+		}
+	}
+	return true
+}
+
+// NeedsCopies reports whether a run may succeed only with two copies of everything.
+func NeedsCopies(p state.Protection, r *state.Run) bool {
+	return p.KeepsTwo(r) && r.OneCopy == "" && p.HasTwo((*state.Node).CanHold) && !IsExempt(p, r)
+}
+
+// AwaitsCopies reports whether a run must not succeed yet.
+func AwaitsCopies(p state.Protection, r *state.Run) bool {
+	return NeedsCopies(p, r) && !p.IsProtected(r)
+}
+
+// AwaitsHolder reports whether a run that would have had copies has outputs of which no holder is ready.
+func AwaitsHolder(p state.Protection, r *state.Run) bool {
+	return p.KeepsTwo(r) && !IsExempt(p, r) && p.IsHolderDown(r)
+}
+
 // awaitCopies lets a run without a merge wait for its copies, and reports whether it has to.
 func (s *step) awaitCopies(r *state.RunTxn) bool {
 	if r.Result.Sealed { // the seal has waited
 		return false
 	}
-	isWaiting := s.Protection().AwaitsCopies(r.Current())
+	isWaiting := AwaitsCopies(s.Protection(), r.Current())
 	if isWaiting != r.IsCopying() {
 		row := r.Change()
 		row.Status, row.Merge.Done = sheaf.RunMerging, isWaiting
@@ -163,12 +197,12 @@ func (s *step) awaitCopies(r *state.RunTxn) bool {
 // MaySeal reports whether the outputs of a run allow its seal, apart from the copy of the merged manifest. A merge that has read the list
 // of an output must not make the run succeed after the only holder has died, even if no second copy is possible.
 func MaySeal(p state.Protection, r *state.Run) bool {
-	return !r.WouldSucceed() || !p.AwaitsCopies(r) && !p.AwaitsHolder(r)
+	return !r.WouldSucceed() || !AwaitsCopies(p, r) && !AwaitsHolder(p, r)
 }
 
 // waiveAtTimeout ends the wait for copies of a run whose timeout has passed, and reports whether there was one.
 func (s *step) waiveAtTimeout(r *state.RunTxn) bool {
-	if r.Status != sheaf.RunMerging || !r.WouldSucceed() || !r.IsCopying() && !s.Protection().AwaitsCopies(r.Current()) {
+	if r.Status != sheaf.RunMerging || !r.WouldSucceed() || !r.IsCopying() && !AwaitsCopies(s.Protection(), r.Current()) {
 		return false
 	}
 	row := r.Change()

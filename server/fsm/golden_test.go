@@ -63,6 +63,7 @@ var laterScript = []string{
 	"level 17", "out-of-memory n3", "reject-task c no-image",
 	"level 18", "slice update thumbs 1", "slice block thumbs 2", "slice skip thumbs 2", "slice forget thumbs 1",
 	"level 22", "stuck c no-node",
+	"level 23", "copies c add=n3 drop=n1 missing waive=full result=1 0@1",
 }
 
 // runGolden runs a script and returns its log.

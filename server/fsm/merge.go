@@ -54,7 +54,7 @@ func (s *step) sealResult(c *SealResult) error {
 	if !isHolderIn(second, c.CopySession) || second == n {
 		second = nil
 	}
-	if !MaySeal(s.Protection(), r.Run) || second == nil && r.WouldSucceed() && s.NeedsCopies(r.Run) {
+	if !MaySeal(s.Protection(), r.Run) || second == nil && r.WouldSucceed() && NeedsCopies(s.Protection(), r.Run) {
 		s.reply.Verdict = wire.Verdict_VERDICT_RESEND
 		return nil
 	}

@@ -231,7 +231,7 @@ func jobJSON(t *testing.T, options []string) []byte {
 	for _, o := range options {
 		k, v, _ := strings.Cut(o, "=")
 		switch k {
-		case "count":
+		case "count", "copies":
 			job[k] = number(v)
 		case "attempts":
 			retry[k] = number(v)

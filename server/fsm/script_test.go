@@ -38,6 +38,8 @@ import (
 //	adopt R ATTEMPT [more] SOURCE:0-2=4 …  partitions 0-2 of R from 4-6 of SOURCE; without more it is complete
 //	conflict R OUTPUT PATH 0 1 [other]  between the committed outputs of the two partitions, or other outputs
 //	drain N [10s] · drained N · undrain N · purge N [force] · move R FROM TO result=ATTEMPT|0@1 …
+//	copies R [add=N[@SESSION]] [drop=N] [missing] [waive=WHY[@GENERATION]] [result=ATTEMPT] 0@1 … · holders R · job R copies=1
+//	sealed R N ATTEMPT TEXT copy=N · expire R · restart   the last continues from a snapshot
 //	lacking R 0@1 …                note that outputs of a finished run are lost
 //	acl bootstrap A [RESET] · acl policy NAME RULES · acl token|global A management|POLICY,… [+1s]
 //	acl delete-policy|delete-token NAME · acl reap
@@ -109,6 +111,11 @@ func (s *script) line(line string) string {
 		return formatReply(s.apply(&fsm.Command{Body: &fsm.Command_AdvanceTime{AdvanceTime: &fsm.AdvanceTime{}}}))
 	case "show":
 		return s.show(arg(1))
+	case "holders":
+		return s.holders(arg(1))
+	case "restart":
+		s.restart()
+		return ""
 	case "secrets":
 		var b strings.Builder
 		for x := range s.snap().Secrets() {
@@ -230,7 +237,15 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		if r := s.snap().Run(sheaf.RunID(arg(1))); f[0] == "published" && r != nil {
 			k.Published, k.Generation = true, r.Generation
 		}
-		return &fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: k}}}
+		c := &fsm.SealResult{Request: k}
+		if second, ok := strings.CutPrefix(arg(5), "copy="); ok {
+			k.Root, c.Copy, c.CopySession = "", second, s.session(second)
+		}
+		return fsm.NewCommand(c)
+	case "copies":
+		return s.changeCopies(arg(1), f[2:])
+	case "expire":
+		return fsm.NewCommand(&fsm.DeleteRun{Expire: f[1:]})
 	case "acl":
 		return &fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: s.writeACL(f[1:])}}
 	case "follow", "share":

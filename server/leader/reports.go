@@ -111,7 +111,7 @@ func (t *Term) Deleted(node sheaf.NodeID, runs []string) { t.retention.AckDeleti
 // DiskPressure implements rpc.Observer.
 func (t *Term) DiskPressure(node sheaf.NodeID, c *wire.Crowded) {
 	t.retention.ReportDiskPressure(node, c)
-	t.Copier.Crowded(node, c)
+	t.Copier.DiskPressure(node, c)
 }
 
 // Locality implements rpc.Observer.

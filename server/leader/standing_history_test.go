@@ -181,6 +181,9 @@ func (w *standingSim) finishOn(node string, r *state.Run, succeed bool) {
 		w.apply(failed)
 		return
 	}
+	if fsm.NeedsCopies(w.store.Snapshot().Protection(), r) { // the loss of a node is meant to lose its results
+		w.apply(&fsm.ChangeCopies{Outputs: &wire.Executions{Run: string(r.ID)}, Waive: "no copier runs", Generation: r.Generation})
+	}
 	digest := sha256.Sum256([]byte(r.ID))
 	w.apply(&fsm.CommitPartitions{Results: []*wire.Results{{
 		Run: string(r.ID), Node: node, Session: 1, Partition: []uint32{0}, Attempt: []uint32{r.Row(0).Fence + 1},

@@ -46,7 +46,7 @@ func TestOptionalRecords(t *testing.T) {
 		"0 lost 2 ":  {{Node: "up"}, {Node: "gone", Partition: 1, Optional: true}, {Node: "up", Partition: 2}},
 		"lost 1 ":    {{Node: "up", Partition: 10, Optional: true}, {Node: "up", Partition: 1}},
 		"0 1 ":       {{Node: "up", Optional: true}, {Node: "up", Partition: 1}},
-		"error":      {{Node: "up"}, {Node: "gone", Partition: 1}},
+		"0 error":    {{Node: "up"}, {Node: "gone", Partition: 1}},
 		"lost error": {{Node: "gone", Optional: true}, {Node: "up", Partition: 10}},
 	} {
 		got := ""

@@ -5,14 +5,12 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/network/delivery"
-	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Protection tells which results would not survive the loss of a client, and whether their runs wait for that to change. Like [Origins], it
-// is valid only until runs or nodes change, and only for one goroutine.
+// Protection tells which results would not survive the loss of a client. Like [Origins], it is valid only until runs or nodes change,
+// and only for one goroutine.
 type Protection struct {
 	*Origins
 	view *view
@@ -27,22 +25,14 @@ func (t *Txn) Protection() Protection { return Protection{t.Origins(), &t.view} 
 // KeepsTwo reports whether the results of a run get a second copy where that is possible.
 func (v *view) KeepsTwo(r *Run) bool { return v.Level() >= level.Copies && r.Job.Copies != 1 }
 
-// IsExempt reports whether a run need not wait for copies, because its files go elsewhere before it ends.
-func (v *view) IsExempt(r *Run) bool {
-	if _, isDelivered := delivery.ForJob(r.Job); isDelivered {
-		return true
-	}
-	p := r.Job.Publish
-	if p == nil || p.Direct || p.IsSelective() || r.Result.Superseded {
-		return false
-	}
-	for n := range v.allNodes() {
-		if s, ok := match.Destination(&n.Node, p.To, r.Job.Namespace); ok && s.Scheme == "file" && !s.Shared {
-			return false
-		}
-	}
-	return true
-}
+// KeepsTwo is that of the state which p describes.
+func (p Protection) KeepsTwo(r *Run) bool { return p.view.KeepsTwo(r) }
+
+// HasTwo is that of the state which p describes.
+func (p Protection) HasTwo(meets func(*Node) bool) bool { return p.view.HasTwo(meets) }
+
+// Nodes yields the nodes of the state which p describes.
+func (p Protection) Nodes() iter.Seq[*Node] { return p.view.allNodes() }
 
 // HasTwo reports whether at least two nodes meet a condition.
 func (v *view) HasTwo(meets func(*Node) bool) bool {
@@ -71,11 +61,6 @@ func (v *view) IsRemoved(n *Node) bool {
 		}
 	}
 	return false
-}
-
-// NeedsCopies reports whether a run may succeed only with two copies of everything.
-func (v *view) NeedsCopies(r *Run) bool {
-	return v.KeepsTwo(r) && r.OneCopy == "" && v.HasTwo((*Node).CanHold) && !v.IsExempt(r)
 }
 
 // IsCopying reports whether a run without a merge has nothing left but to wait for its copies.
@@ -151,14 +136,8 @@ func (p Protection) IsProtected(r *Run) bool {
 	return true
 }
 
-// AwaitsCopies reports whether a run must not succeed yet.
-func (p Protection) AwaitsCopies(r *Run) bool { return p.view.NeedsCopies(r) && !p.IsProtected(r) }
-
-// AwaitsHolder reports whether a run that would have had copies has outputs of which no holder is ready.
-func (p Protection) AwaitsHolder(r *Run) bool {
-	if !p.view.KeepsTwo(r) || p.view.IsExempt(r) {
-		return false
-	}
+// IsHolderDown reports whether a run has outputs of which no holder is ready.
+func (p Protection) IsHolderDown(r *Run) bool {
 	isDown := func(number uint32) bool {
 		n := p.node(number)
 		return n == nil || n.Status == sheaf.NodeDown

@@ -9,7 +9,7 @@ import (
 )
 
 // Room returns how many bytes of copies a node takes, or else why it takes none, as in "has no data directory".
-type Room func(isRepair bool) (bytes int64, refusal string)
+type Room func(isRepair bool) (bytes int64, rejection string)
 
 // Fetch copies outputs from another node, and replies to the leader when the copies are durable.
 func (h *Holder) Fetch(f *wire.Fetch, dial func(address string) (wire.NodesClient, error), room Room) {
@@ -25,9 +25,9 @@ func (h *Holder) Fetch(f *wire.Fetch, dial func(address string) (wire.NodesClien
 		case <-h.loop.Context().Done():
 			return
 		}
-		bytes, refusal := room(f.GetIsRepair())
-		if refusal != "" && f.GetPull() {
-			send(&wire.Fetched{Id: f.GetId(), Refusal: refusal, Error: "it " + refusal})
+		bytes, rejection := room(f.GetIsRepair())
+		if rejection != "" && f.GetPull() {
+			send(&wire.Fetched{Id: f.GetId(), Refusal: rejection, Error: "it " + rejection})
 			return
 		}
 		t := &transfer.Transfer{Fetch: f, Store: h.store, Peer: dial, Locks: &h.locks, Room: bytes, Reclaim: h.space.Make, Progress: send}

@@ -109,6 +109,7 @@ func (d *lineDisplay) close() {}
 // progressLine describes a run's progress in one line.
 func progressLine(s sheaf.RunSummary) string {
 	p := s.Partitions
+	s.RunStub.Unreached = s.Unreached // in JSON the field of the summary hides that of the stub
 	line := output.RunStatus(s.RunStub)
 	if p.Total > 0 { // failed partitions count as done here, because the line also names them; scripts wait for this number
 		line += fmt.Sprintf("  %s of %s done", phrase.Comma(output.Done(p)+p.Failed), phrase.Comma(p.Total))

@@ -108,7 +108,7 @@ func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
 		"Servers/ReadSecrets", "Servers/FindHolder", "Servers/FindCheckpoint", "Servers/DrainSelf", "Servers/LeaderTerm",
 		"Nodes/Push", "Nodes/ReadRecords", "Nodes/ReadFile", "Nodes/ReadResult", "Relays/ReadRecords", "Relays/ReadFile",
 		"Servers/ReportMerge", "Nodes/Publish", "Nodes/Swarm", "Nodes/ReadShared", "Nodes/Probe", "Servers/ReadFromHome",
-		"Nodes/ReadFromHome",
+		"Nodes/ReadFromHome", "Nodes/Pull",
 	} {
 		clients["/sheaf.wire.v1."+m] = true
 	}

@@ -27,8 +27,8 @@ const (
 	minRetryMs, maxRetryMs = 250, 30_000
 	// The same for outputs that are too large or cannot be read.
 	minSkipMs, maxSkipMs = 1000, 600_000
-	// refusalMs is how long a node that has refused a batch gets no other.
-	refusalMs = 5000
+	// rejectionMs is how long a node that has refused a batch gets no other.
+	rejectionMs = 5000
 )
 
 // purpose is why outputs are copied, in the order of precedence.
@@ -69,7 +69,7 @@ type batch struct {
 type traffic struct {
 	in, out      use
 	size         int      // of its next batch as a source; 0 before the first
-	refusals     [2]block // for other purposes, and for repair
+	rejections   [2]block // for other purposes, and for repair
 	keepsUntilMs int64    // it loses no copy before, since a check has failed
 }
 
@@ -101,11 +101,11 @@ func (c *Core) trafficOf(node sheaf.NodeID) *traffic {
 
 func (t *traffic) batchSize() int { return cmp.Or(t.size, firstOutputs) }
 
-func (t *traffic) refusal(p purpose) *block {
+func (t *traffic) rejection(p purpose) *block {
 	if p == forRepair {
-		return &t.refusals[1]
+		return &t.rejections[1]
 	}
-	return &t.refusals[0]
+	return &t.rejections[0]
 }
 
 // link is the direction from one node to another.
@@ -266,9 +266,9 @@ func (c *Core) learn(snap *state.Snapshot, b *batch, reply *wire.Fetched, kept *
 	}
 	switch full := (obstacle{sheaf.CopyFull, to + " " + sheaf.Shorten(reply.Refusal, 100)}); {
 	case reply.IsTooLarge:
-		w.tooLarge[b.to] = w.tooLarge[b.to].repeat(full, nowMs, refusalMs, maxSkipMs)
+		w.tooLarge[b.to] = w.tooLarge[b.to].repeat(full, nowMs, rejectionMs, maxSkipMs)
 	case reply.Refusal != "":
-		*target.refusal(b.purpose), *target.refusal(forRepair) = block{full, nowMs + refusalMs}, block{full, nowMs + refusalMs}
+		*target.rejection(b.purpose), *target.rejection(forRepair) = block{full, nowMs + rejectionMs}, block{full, nowMs + rejectionMs}
 	case len(unreadable) > 0:
 	case count == 0 && (reply.Error != "" || !reply.Result):
 		c.failLink(b, fmt.Sprintf("%s cannot copy from %s: %s", to, from, sheaf.Shorten(reply.Error, 400)), b.isTrial, nowMs)

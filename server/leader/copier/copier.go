@@ -117,9 +117,9 @@ func (c *Copier) Fetched(node sheaf.NodeID, reply *wire.Fetched) {
 	c.post(func() { c.core.Fetched(c.Snapshot(), node, reply, c.Clock.NowMs()) })
 }
 
-// Crowded is [Core.Crowded].
-func (c *Copier) Crowded(node sheaf.NodeID, report *wire.Crowded) {
-	c.post(func() { c.core.Crowded(node, report, c.Clock.NowMs()) })
+// DiskPressure is [Core.DiskPressure].
+func (c *Copier) DiskPressure(node sheaf.NodeID, report *wire.Crowded) {
+	c.post(func() { c.core.DiskPressure(node, report, c.Clock.NowMs()) })
 }
 
 // Read calls a function that queries the core, with the newest state and the cluster time.

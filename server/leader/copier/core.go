@@ -32,10 +32,10 @@ type Core struct {
 	// OnCopied, if set, is called with the bytes that a node has received for a purpose.
 	OnCopied func(purpose string, bytes uint64)
 
-	nodes   nodeTable
-	traffic map[sheaf.NodeID]*traffic
-	links   map[link]*failure
-	crowded map[sheaf.NodeID]*crowding
+	nodes    nodeTable
+	traffic  map[sheaf.NodeID]*traffic
+	links    map[link]*failure
+	pressure map[sheaf.NodeID]*diskPressure
 
 	runs       map[sheaf.RunID]*runWork
 	active     map[sheaf.RunID]bool // have changed since their last visit, or need more of them
@@ -95,7 +95,7 @@ type Step struct {
 func NewCore(cluster Cluster, graceMs int64, firstID uint64) *Core {
 	return &Core{
 		cluster: cluster, graceMs: graceMs, lastID: firstID, traffic: map[sheaf.NodeID]*traffic{}, links: map[link]*failure{},
-		crowded: map[sheaf.NodeID]*crowding{}, runs: map[sheaf.RunID]*runWork{}, active: map[sheaf.RunID]bool{},
+		pressure: map[sheaf.NodeID]*diskPressure{}, runs: map[sheaf.RunID]*runWork{}, active: map[sheaf.RunID]bool{},
 		batches: map[uint64]*batch{}, backlog: backlog{sinceMs: map[sheaf.RunID]int64{}},
 	}
 }
@@ -129,7 +129,7 @@ func (c *Core) Finished(snap *state.Snapshot, s *Step, isConfirmed bool, nowMs i
 	if !isConfirmed {
 		c.trafficOf(s.node).keepsUntilMs = nowMs + checkDelayMs
 	}
-	if x := c.crowded[s.node]; x != nil {
+	if x := c.pressure[s.node]; x != nil {
 		x.nextMs = 0
 	}
 	if s.shed == nil || !isConfirmed {

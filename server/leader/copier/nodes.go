@@ -12,9 +12,9 @@ import (
 const (
 	// tableMs is how long the conditions of nodes are used without an event.
 	tableMs = 1000
-	// patienceMs is how long a run waits for a ready node that is not usable yet: longer than an election, or than a dead one counts as
-	// ready.
-	patienceMs = 30_000
+	// connectTimeoutMs is how long a run waits for a ready node that is not usable yet: longer than an election, or than a dead one
+	// counts as ready.
+	connectTimeoutMs = 30_000
 )
 
 // role is what a node is worth as a holder.
@@ -99,7 +99,7 @@ func (c *Core) describe(snap *state.Snapshot, n, before *node, nowMs int64) {
 		if n.sinceMs = nowMs; before != nil && before.sinceMs > 0 {
 			n.sinceMs = before.sinceMs
 		}
-		if problem == "" && nowMs-n.sinceMs >= patienceMs {
+		if problem == "" && nowMs-n.sinceMs >= connectTimeoutMs {
 			problem = "is not connected"
 		}
 		if problem != "" {
@@ -114,7 +114,7 @@ func (c *Core) role(r *state.Run, number uint32) role {
 	switch {
 	case n == nil:
 		return gone
-	case n.role == good && c.crowded[n.ID].givesUp(r.ID):
+	case n.role == good && c.pressure[n.ID].givesUp(r.ID):
 		return leaving
 	}
 	return n.role

@@ -29,8 +29,8 @@ const (
 // faultEvictAcrossRetry is a value of [fsm.PlantedFault]: an eviction ignores a retry of its run.
 const faultEvictAcrossRetry = "evictretry"
 
-// crowding is the last report of a node whose disk is too full, with what was done about it.
-type crowding struct {
+// diskPressure is the last report of a node whose disk is too full, with what was done about it.
+type diskPressure struct {
 	report          *wire.Crowded
 	untilMs, nextMs int64
 	leaving         map[sheaf.RunID]bool
@@ -45,22 +45,22 @@ type column struct {
 }
 
 // givesUp reports whether the node moves a run away. x may be nil.
-func (x *crowding) givesUp(run sheaf.RunID) bool { return x != nil && x.leaving[run] }
+func (x *diskPressure) givesUp(run sheaf.RunID) bool { return x != nil && x.leaving[run] }
 
-// Crowded records that a node's disk is too full.
-func (c *Core) Crowded(node sheaf.NodeID, report *wire.Crowded, nowMs int64) {
-	x := &crowding{report: report, untilMs: nowMs + reportMs, evicted: map[sheaf.RunID]bool{}, dropped: map[column]float64{}}
-	if old := c.crowded[node]; old != nil {
+// DiskPressure records that a node's disk is too full.
+func (c *Core) DiskPressure(node sheaf.NodeID, report *wire.Crowded, nowMs int64) {
+	x := &diskPressure{report: report, untilMs: nowMs + reportMs, evicted: map[sheaf.RunID]bool{}, dropped: map[column]float64{}}
+	if old := c.pressure[node]; old != nil {
 		x.leaving = old.leaving
 	}
-	c.crowded[node] = x
+	c.pressure[node] = x
 }
 
 func (p *pass) relieveAll() {
-	for _, id := range slices.Sorted(maps.Keys(p.crowded)) {
-		x, known := p.crowded[id], p.snap.Node(id)
+	for _, id := range slices.Sorted(maps.Keys(p.pressure)) {
+		x, known := p.pressure[id], p.snap.Node(id)
 		if known == nil || !p.isBefore(x.untilMs) || p.snap.Level() < level.Copies {
-			delete(p.crowded, id)
+			delete(p.pressure, id)
 			continue
 		}
 		if n := p.nodes.byNumber[known.Number]; n != nil && n.canPull && n.Status == sheaf.NodeReady && !p.isBefore(x.nextMs) {
@@ -87,7 +87,7 @@ type usedRun struct {
 }
 
 // relieve frees space on a node, by the means that cost least.
-func (p *pass) relieve(n *node, x *crowding) {
+func (p *pass) relieve(n *node, x *diskPressure) {
 	need := relief{float64(x.report.Bytes), float64(x.report.Files)}
 	var runs []usedRun
 	for _, u := range x.report.Runs {
@@ -143,9 +143,9 @@ func (p *pass) canMove(r *state.Run, from *node) bool {
 	for h := range r.HoldingsOn(from.Number, true) {
 		return slices.ContainsFunc(p.nodes.lasting, func(n *node) bool {
 			o, _ := p.admits(n, r, from, forRepair)
-			refusal := p.trafficOf(n.ID).refusal(forRepair)
-			hasRefused := refusal.untilMs > 0 && p.nowMs < refusal.untilMs+reportMs
-			return !h.Holders().Has(n.Number) && o == obstacle{} && p.crowded[n.ID] == nil && !hasRefused
+			rejection := p.trafficOf(n.ID).rejection(forRepair)
+			hasRefused := rejection.untilMs > 0 && p.nowMs < rejection.untilMs+reportMs
+			return !h.Holders().Has(n.Number) && o == obstacle{} && p.pressure[n.ID] == nil && !hasRefused
 		})
 	}
 	return false

@@ -30,7 +30,7 @@ func (c *Core) Seal(snap *state.Snapshot, req *wire.SealResultRequest) *fsm.Seal
 	if r == nil || n == nil || r.Result.Sealed || !r.Merge.Valid(req.MergeAttempt, n.Number) || len(req.Digest) != len(table.Digest{}) {
 		return command // the log has the verdict
 	}
-	if r.WouldSucceed() && snap.NeedsCopies(r) {
+	if r.WouldSucceed() && fsm.NeedsCopies(snap.Protection(), r) {
 		w := c.work(r.ID)
 		if w.seal == nil || w.seal.attempt != req.MergeAttempt {
 			w.seal, c.active[r.ID] = &seal{attempt: req.MergeAttempt, digest: table.Digest(req.Digest), node: n.Number}, true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
@@ -54,21 +55,21 @@ func (p *pass) explain(h state.Holding) obstacle {
 	case f != nil && f.isLasting:
 		return f.obstacle
 	case ok:
-		return cmp.Or(p.choose(h.Run, t, v.purposeOf(t)).obstacle, p.lastRefusal(h.Run), obstacle{sheaf.CopyPending, "the second is being made"})
+		return cmp.Or(p.choose(h.Run, t, v.purposeOf(t)).obstacle, p.lastRejection(h.Run), obstacle{sheaf.CopyPending, "the second is being made"})
 	case second != nil && second.role == away:
 		return second.obstacle
 	}
 	return obstacle{sheaf.CopyPending, "the second follows the end of the run"}
 }
 
-// lastRefusal returns the obstacle of a node that was full when it was last asked, unless a copy of the run is arriving. Otherwise the
+// lastRejection returns the obstacle of a node that was full when it was last asked, unless a copy of the run is arriving. Otherwise the
 // reason would flicker with each try.
-func (p *pass) lastRefusal(r *state.Run) obstacle {
+func (p *pass) lastRejection(r *state.Run) obstacle {
 	if p.peek(r.ID).rate.perSecond(p.nowMs) >= 1 {
 		return obstacle{}
 	}
 	for _, n := range p.nodes.lasting {
-		if b := p.trafficOf(n.ID).refusal(forRepair); b.untilMs > 0 && p.nowMs < b.untilMs+refusalMs && !r.IsHeldOn(n.Number) {
+		if b := p.trafficOf(n.ID).rejection(forRepair); b.untilMs > 0 && p.nowMs < b.untilMs+rejectionMs && !r.IsHeldOn(n.Number) {
 			return b.obstacle
 		}
 	}
@@ -138,7 +139,7 @@ func (c *Core) Report(snap *state.Snapshot, nowMs int64) sheaf.CopyReport {
 
 // IsSettled reports whether a finished run has its copies, or has all that it can get at present.
 func (c *Core) IsSettled(snap *state.Snapshot, r *state.Run, nowMs int64) bool {
-	if !snap.NeedsCopies(r) {
+	if !fsm.NeedsCopies(snap.Protection(), r) {
 		return true
 	}
 	p := c.newPass(snap, nowMs)

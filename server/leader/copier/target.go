@@ -90,7 +90,7 @@ func (o obstacle) rank() int {
 
 // admits reports whether a node may be asked for a batch of a run, and what keeps the run from counting on it.
 func (p *pass) admits(n *node, r *state.Run, source *node, why purpose) (o obstacle, isOpen bool) {
-	refusal, tooLarge, f := p.trafficOf(n.ID).refusal(why), p.peek(r.ID).tooLarge[n.ID], p.links[link{source.ID, n.ID}]
+	rejection, tooLarge, f := p.trafficOf(n.ID).rejection(why), p.peek(r.ID).tooLarge[n.ID], p.links[link{source.ID, n.ID}]
 	switch {
 	case !n.isUsable:
 		p.isBefore(p.nodes.untilMs)
@@ -99,8 +99,8 @@ func (p *pass) admits(n *node, r *state.Run, source *node, why purpose) (o obsta
 		return obstacle{sheaf.CopyOutdated, n.Name + " needs an upgrade"}, false
 	case p.role(r, n.Number) == leaving, p.peek(r.ID).steps[n.ID]:
 		return obstacle{sheaf.CopyFull, n.Name + " is full"}, false
-	case p.isBefore(refusal.untilMs):
-		return refusal.obstacle, false
+	case p.isBefore(rejection.untilMs):
+		return rejection.obstacle, false
 	case tooLarge != nil && p.isBefore(tooLarge.untilMs):
 		return tooLarge.obstacle, false
 	case f == nil:

@@ -39,7 +39,7 @@ type runTask struct {
 func (p *pass) newVisit(r *state.Run, why purpose) *visit {
 	v := &visit{pass: p, run: r, why: why, wantsTwo: p.snap.KeepsTwo(r), choices: map[runTask]choice{}, open: map[runTask]*batch{}}
 	if _, isDelivered := delivery.ForJob(r.Job); !r.Status.Terminal() {
-		v.wantsTwo = v.wantsTwo && !p.snap.IsExempt(r)
+		v.wantsTwo = v.wantsTwo && !fsm.IsExempt(p.protection, r)
 	} else if isDelivered && p.isBefore(r.EndedMs+deliveryMs) {
 		v.wantsTwo, v.isUnfinished = false, true
 	}
@@ -74,7 +74,7 @@ func (p *pass) visit(r *state.Run, why purpose) bool {
 // search returns the search for the outputs of a run that may need a task.
 func (p *pass) search(r *state.Run) table.Search {
 	s := p.protection.Exposure(r)
-	for _, x := range p.crowded {
+	for _, x := range p.pressure {
 		if x.givesUp(r.ID) {
 			s.SkipsCopied, s.SkipsSucceeded = false, false
 		}
@@ -237,8 +237,8 @@ func (v *visit) decide() {
 	}
 	change := &fsm.ChangeCopies{Outputs: &wire.Executions{Run: string(r.ID)}, Generation: r.Generation}
 	switch {
-	case r.IsCopying() && !v.protection.AwaitsCopies(r): // a producer's copies have arrived, or a node has left
-	case v.isUnderWay || v.obstacle == (obstacle{}) || !v.snap.NeedsCopies(r):
+	case r.IsCopying() && !fsm.AwaitsCopies(v.protection, r): // a producer's copies have arrived, or a node has left
+	case v.isUnderWay || v.obstacle == (obstacle{}) || !fsm.NeedsCopies(v.protection, r):
 		v.isUnfinished = v.isUnfinished || r.IsCopying()
 		return
 	default:

@@ -319,7 +319,8 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 		return nil
 	}
 	res := &wire.Results{Run: string(run), Generation: r.Generation, Node: string(l.node), Session: l.session}
-	protection, awaitsCopies := snap.Protection(), !r.Status.Terminal() && snap.NeedsCopies(r)
+	protection := snap.Protection()
+	awaitsCopies := !r.Status.Terminal() && fsm.NeedsCopies(protection, r)
 	for _, i := range slices.Sorted(maps.Keys(unreported)) {
 		if int(i) >= r.Partitions.Len() {
 			continue // the home has other files than this region

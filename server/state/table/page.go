@@ -2,11 +2,10 @@ package table
 
 import (
 	"encoding/binary"
+	"slices"
 	"sync/atomic"
 
 	"github.com/zeebo/xxh3"
-
-	"slices"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
