@@ -212,7 +212,7 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 	result("the result with a grant for another run", thief, "thief", grant("thief", "other"), codes.PermissionDenied)
 	h.submit(t, "reader", job(func(j *sheaf.Job) {
 		j.Count, j.Split = 0, &sheaf.Split{Glob: "/*", BatchSize: 1}
-		j.Inputs = []sheaf.Input{{Name: "in", Source: "job://r/out", Mount: "/in"}}
+		j.Copies, j.Inputs = 1, []sheaf.Input{{Name: "in", Source: "job://r/out", Mount: "/in"}}
 	}))
 	h.awaitStatus(t, "reader", sheaf.RunSucceeded)
 	f.phases.Wait()

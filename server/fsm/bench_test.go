@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -131,4 +132,37 @@ func BenchmarkApplyPlan(b *testing.B) {
 		placedMachine(b, 1_000_000)
 	}
 	b.ReportMetric(float64(b.N)*1e6/b.Elapsed().Seconds(), "partitions/s")
+}
+
+// BenchmarkSwap measures the loss of the first holder of a million outputs.
+func BenchmarkSwap(b *testing.B) {
+	const total, batch = 1_000_000, 1000
+	m, index := placedMachine(b, total)
+	apply := func(body fsm.Body) {
+		index++
+		if r, err := m.Apply(index, encoded(b, fsm.NewCommand(body))); err != nil || r.Err != nil {
+			b.Fatal(err, r.Err)
+		}
+	}
+	register := func(node sheaf.NodeID) {
+		apply(&fsm.RegisterNode{NodeJson: fmt.Appendf(nil, `{"id":%q,"drivers":[]}`, node), BootId: "a"})
+	}
+	apply(&fsm.RaiseLevel{Level: level.Copies})
+	register("n2")
+	for first := 0; first < total; first += batch {
+		apply(&fsm.CommitPartitions{Results: []*wire.Results{commitBatch(batch, first)}})
+	}
+	all := &wire.Executions{Run: "r", First: []uint32{0}, Count: []uint32{total}, Attempt: []uint32{1}}
+	apply(&fsm.ChangeCopies{Outputs: all, Add: "n2", AddSession: 1})
+	for b.Loop() {
+		snap := m.Store().Snapshot()
+		lost := snap.NodeByNumber(snap.Run("r").Row(0).Node)
+		apply(&fsm.NodeLost{Node: string(lost.ID), Session: lost.Session})
+		b.StopTimer()
+		if got := m.Store().Snapshot().Run("r").CopiesOn(lost.Number); got != total {
+			b.Fatalf("got %d swapped, want all", got)
+		}
+		register(lost.ID)
+		b.StartTimer()
+	}
 }

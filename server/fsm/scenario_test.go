@@ -261,6 +261,8 @@ func jobJSON(t *testing.T, options []string) []byte {
 					map[string]any{"name": fmt.Sprint("in", i), "source": "job://" + input, "mount": fmt.Sprint("/in", i)})
 			}
 			job["inputs"] = inputs
+		case "files":
+			job["inputs"] = []any{map[string]any{"name": "in", "source": "file:///data", "mount": "/in"}}
 		case "parallelism":
 			job[k] = map[string]any{"constant": number(v)}
 		case "coefficient":

@@ -38,7 +38,7 @@ import (
 //	adopt R ATTEMPT [more] SOURCE:0-2=4 …  partitions 0-2 of R from 4-6 of SOURCE; without more it is complete
 //	conflict R OUTPUT PATH 0 1 [other]  between the committed outputs of the two partitions, or other outputs
 //	drain N [10s] · drained N · undrain N · purge N [force] · move R FROM TO result=ATTEMPT|0@1 …
-//	copies R [add=N[@SESSION]] [drop=N] [missing] [waive=WHY[@GENERATION]] [result=ATTEMPT] 0@1 … · holders R · job R copies=1
+//	copies R [add=N[@SESSION]] [drop=N] [missing] [waive=WHY[@GENERATION]] [result=ATTEMPT] 0@1 … · holders R · job R copies=1 [files]
 //	sealed R N ATTEMPT TEXT copy=N · expire R · restart   the last continues from a snapshot
 //	lacking R 0@1 …                note that outputs of a finished run are lost
 //	acl bootstrap A [RESET] · acl policy NAME RULES · acl token|global A management|POLICY,… [+1s]

@@ -76,3 +76,74 @@ func TestOptionalRecords(t *testing.T) {
 		}
 	}
 }
+
+// namedNode has the records below its limit, and puts its name into them.
+type namedNode struct {
+	wire.NodesClient
+	grpc.ClientStream
+	name       string
+	limit      uint32
+	partitions []uint32
+}
+
+func (n namedNode) ReadRecords(
+	_ context.Context, req *wire.ReadRecordsRequest, _ ...grpc.CallOption,
+) (wire.Nodes_ReadRecordsClient, error) {
+	for partition := range (&wire.Executions{First: req.First, Count: req.Count, Attempt: req.Attempt}).All() {
+		n.partitions = append(n.partitions, uint32(partition))
+	}
+	return &n, nil
+}
+
+func (n *namedNode) Recv() (*wire.ReadRecordsReply, error) {
+	if len(n.partitions) == 0 || n.partitions[0] >= n.limit {
+		return nil, io.EOF
+	}
+	reply := &wire.ReadRecordsReply{Partition: n.partitions[0], Message: n.name}
+	n.partitions = n.partitions[1:]
+	return reply, nil
+}
+
+// TestRecordsComeFromTheOtherCopy: each record arrives once and in order, unless both of its holders fail.
+func TestRecordsComeFromTheOtherCopy(t *testing.T) {
+	limits := map[sheaf.NodeID]uint32{"a": 3, "b": 3, "short": 1}
+	for _, c := range []struct {
+		node, other sheaf.NodeID
+		optional    bool
+		want        string
+	}{
+		{"a", "b", false, "0a 1a 2a "},
+		{"down", "b", false, "0b 1b 2b "},
+		{"short", "b", false, "0short 1b 2b "},
+		{"short", "b", true, "0short 1b 2b "},
+		{"down", "short", false, "0short error"},
+		{"down", "short", true, "0short lost lost "},
+	} {
+		got := ""
+		r := RecordReader{
+			Node: func(id sheaf.NodeID) (wire.NodesClient, error) {
+				if id == "down" {
+					return nil, errors.New("it is down")
+				}
+				return namedNode{name: string(id), limit: limits[id]}, nil
+			},
+			Each: func(_ RecordRef, reply *wire.ReadRecordsReply) error {
+				got += fmt.Sprintf("%d%s ", reply.Partition, reply.Message)
+				return nil
+			},
+			Lost:   func(RecordRef) error { got += "lost "; return nil },
+			Failed: func(_ sheaf.NodeID, err error) error { return err },
+		}
+		var err error
+		for p := range 3 {
+			ref := RecordRef{Node: c.node, Copy: c.other, Partition: p, Attempt: 1, Optional: c.optional}
+			err = errors.Join(err, r.Add(t.Context(), ref))
+		}
+		if errors.Join(err, r.Flush(t.Context())) != nil {
+			got += "error"
+		}
+		if got != c.want {
+			t.Errorf("%s and %s: got %q, want %q", c.node, c.other, got, c.want)
+		}
+	}
+}

@@ -163,3 +163,33 @@ func TestCorruptLeftovers(t *testing.T) {
 		}
 	}
 }
+
+// TestResumedPartStartsAgain: a node may send the beginning of a damaged file before it notices, and the other copy only the rest.
+func TestResumedPartStartsAgain(t *testing.T) {
+	for _, isAlwaysDamaged := range []bool{false, true} {
+		w, dir := joinedRun(), t.TempDir()
+		src := w.source()
+		var offsets []int64
+		fetch := src.Fetch
+		src.Fetch = func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
+			if f.Path != "joined" || p.Partition != 1 {
+				return fetch(ctx, f, p, offset)
+			}
+			if offsets = append(offsets, offset); len(offsets) == 1 || isAlwaysDamaged && offset == 0 {
+				return io.NopCloser(io.MultiReader(strings.NewReader("damaged"), failingReader{})), nil
+			}
+			return io.NopCloser(strings.NewReader(w.content["1/joined"][offset:])), nil
+		}
+		_, err := Write(t.Context(), dir, src)
+		switch got := fmt.Sprint(offsets); {
+		case isAlwaysDamaged:
+			if got != "[0 7 0 7 0 7]" || sheaf.ClassOf(err) != sheaf.Conflict {
+				t.Errorf("got requests from %s and %v, want three tries and a wrong digest", got, err)
+			}
+		case err != nil || got != "[0 7 0]":
+			t.Errorf("got requests from %s and %v, want the part from 0, 7 and 0", got, err)
+		default:
+			w.check(t, dir)
+		}
+	}
+}

@@ -55,7 +55,8 @@ func (p *pass) explain(h state.Holding) obstacle {
 	case f != nil && f.isLasting:
 		return f.obstacle
 	case ok:
-		return cmp.Or(p.choose(h.Run, t, v.purposeOf(t)).obstacle, p.lastRejection(h.Run), obstacle{sheaf.CopyPending, "the second is being made"})
+		return cmp.Or(p.choose(h.Run, t, v.purposeOf(t)).obstacle, p.lastRejection(h.Run),
+			obstacle{sheaf.CopyPending, "the second is being made"})
 	case second != nil && second.role == away:
 		return second.obstacle
 	}

@@ -54,7 +54,9 @@ func (h *harness) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
 	reply, err := h.machine.Apply(h.index, entry)
 	snap, effects := h.Snapshot(), c.Effects()
 	for _, id := range effects.Runs {
-		h.RunChanged(snap.Run(id))
+		if r := snap.Run(id); r != nil {
+			h.RunChanged(r)
+		}
 	}
 	for _, id := range effects.Deleted {
 		if x := snap.Tombstone(id); x != nil {
