@@ -23,8 +23,8 @@ func (c *Client) newDiskGC(p *components) *diskgc.Collector {
 		Measure:  func() (diskgc.Usage, error) { return diskgc.Measure(c.dir) },
 		Shrink:   func(ctx context.Context, bytes int64) (int64, error) { return c.shrink(ctx, p, bytes) },
 		Sizes:    func(ctx context.Context) ([]diskgc.RunUsage, error) { return runSizes(ctx, p.store) },
-		Report: func(bytes, files int64, runs []diskgc.RunUsage) {
-			m := &wire.Crowded{Bytes: uint64(bytes), Files: uint64(files)}
+		Report: func(bytes, files int64, runs []diskgc.RunUsage, isWanted bool) {
+			m := &wire.Crowded{Bytes: uint64(bytes), Files: uint64(files), CanWait: !isWanted}
 			for _, r := range runs {
 				m.Runs = append(m.Runs, &wire.Kept{Run: string(r.Run), Bytes: uint64(r.Bytes), Files: uint64(r.Files)})
 			}

@@ -80,7 +80,7 @@ func drainForRemoval(ctx context.Context, ui *output.UI, client *api.Client, nam
 		if left = p.Outputs; time.Since(movedAt) < blockedTimeout {
 			return nil
 		}
-		return sheaf.Conflict.Errorf("the outputs of %s cannot move: %s", name, strings.Join(p.Waiting, "; ")).WithField("force").
+		return sheaf.Conflict.Errorf("cannot remove %s: %s", name, strings.Join(p.Waiting, "; ")).WithField("force").
 			WithHint("add a client that has room for them; to remove it at once, and lose them, add -force")
 	})
 	if isNotEmpty(err) && before.Drain == nil {

@@ -38,6 +38,9 @@ func (s *Server) RunCopies(snap *state.Snapshot, r *state.Run) *sheaf.SingleCopi
 			single.Code, single.Reason = core.Explain(snap, example, nowMs)
 		})
 	}
+	if single.Code == sheaf.CopyPending && r.OneCopy != "" {
+		single.Code, single.Reason = sheaf.CopyWaived, "the run could not wait ("+r.OneCopy+"); "+single.Reason
+	}
 	return single
 }
 

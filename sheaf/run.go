@@ -125,6 +125,7 @@ const MsgCopyingUploads = "its uploads are still being copied to a second client
 // Reasons why outputs have only one copy.
 const (
 	CopyPending     = "pending"     // it is being made, or waits for its turn
+	CopyWaived      = "waived"      // the same, for a run that could not wait for it
 	CopyDown        = "down"        // a client that has or could take it is down
 	CopyFull        = "full"        // no other client has room
 	CopyUnreachable = "unreachable" // the clients cannot reach each other
@@ -136,7 +137,7 @@ const (
 // SingleCopies counts outputs that the loss of one client would destroy. The manifest of a result counts as one.
 type SingleCopies struct {
 	Outputs int    `json:"outputs"`          // 0 if everything is on two clients
-	Code    string `json:"code,omitempty"`   // pending, down, full, unreachable, unreadable, outdated or no_client
+	Code    string `json:"code,omitempty"`   // pending, waived, down, full, unreachable, unreadable, outdated or no_client
 	Reason  string `json:"reason,omitempty"` // the same in words
 }
 

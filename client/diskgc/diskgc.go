@@ -74,7 +74,7 @@ type Collector struct {
 	Sizes func(ctx context.Context) ([]RunUsage, error)
 	// Report reports to the servers how much must be freed and how much each run uses. It does nothing without a connection
 	// to the servers, or while earlier deletions are under way: the next check repeats the request.
-	Report func(bytes, files int64, runs []RunUsage)
+	Report func(bytes, files int64, runs []RunUsage, isWanted bool)
 	Logger *slog.Logger
 
 	Shortage <-chan int64 // bytes that work is about to need; each causes a check
@@ -157,7 +157,7 @@ func (c *Collector) collect(ctx context.Context, wanted int64) error {
 			"used", u.Bytes, "free", u.FreeBytes, "files", u.Files, "of runs", all.Bytes)
 	}
 	if canFree {
-		c.Report(bytes, files, runs)
+		c.Report(bytes, files, runs, wanted > 0)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func TestCollect(t *testing.T) {
 				return min(n, c.cached), nil
 			},
 			Sizes: func(context.Context) ([]RunUsage, error) { return c.runs, nil },
-			Report: func(bytes, files int64, runs []RunUsage) {
+			Report: func(bytes, files int64, runs []RunUsage, _ bool) {
 				calls = append(calls, "ask", fmt.Sprint(bytes), fmt.Sprint(files))
 				for _, r := range runs {
 					calls = append(calls, string(r.Run))

@@ -11,7 +11,7 @@ import (
 )
 
 // ReadLog implements the service.
-func (n *Nodes) ReadLog(req *wire.ReadLogRequest, stream grpc.ServerStreamingServer[wire.LogPiece]) error {
+func (n *Nodes) ReadLog(req *wire.ReadLogRequest, stream grpc.ServerStreamingServer[wire.LogPiece]) (err error) {
 	ctx, s, done, err := n.enterFromServer(stream.Context())
 	if err != nil {
 		return err
@@ -22,6 +22,7 @@ func (n *Nodes) ReadLog(req *wire.ReadLogRequest, stream grpc.ServerStreamingSer
 	if err != nil {
 		return toStatus(err)
 	}
+	defer func() { s.reportDamagedLog(run, int(req.GetPartition()), req.GetAttempt(), err) }()
 	s.Follow(ctx, run, req.GetPartition(), req.GetAttempt())
 	l, err := st.OpenLog(ctx, int(req.GetPartition()), req.GetAttempt(), req.GetStderr(), req.GetFollow())
 	if err != nil {

@@ -58,6 +58,7 @@ func (n *Nodes) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStre
 			return toStatus(ctx.Err())
 		}
 		if err := sendRecord(stream, req, st, rec); err != nil {
+			s.reportDamagedLog(run, rec.Partition, rec.Attempt, err)
 			return err
 		}
 	}

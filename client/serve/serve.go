@@ -168,7 +168,9 @@ func toStatus(err error) error {
 		msg += "; " + e.Hint
 	}
 	code, ok := grpcCodes[sheaf.ClassOf(err)]
-	if !ok {
+	if _, isCorrupt := errors.AsType[*store.Corruption](err); isCorrupt {
+		code = codes.DataLoss
+	} else if !ok {
 		code = codes.Internal
 	}
 	return status.Error(code, msg)

@@ -28,6 +28,8 @@ func (s *step) retryRun(c *RetryRun) error {
 		if s.Peek(id) == nil {
 			return sheaf.Conflict.Errorf("run %s, whose result it reads, was deleted", id).
 				WithHint("submit the job again: it reads the newest result")
+		} else if s.Peek(id).Result.Expired {
+			return s.Peek(id).ExpiredError()
 		}
 	}
 	if err := s.useUploads(r.Job); err != nil {

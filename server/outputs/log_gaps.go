@@ -49,10 +49,15 @@ type gapReports struct {
 	leftFiles bool // tasks left files that are not kept
 }
 
-// Lookup returns how many bytes are missing from the logs of a committed output. It fails if the output's node does not respond.
+// Lookup returns how many bytes are missing from the logs of a committed output. It fails if none of the output's nodes responds.
 func (f *GapFinder) Lookup(ctx context.Context, m state.Origin) (Gap, error) {
-	a := f.queryNodes(ctx, m.Run)
-	return a.gaps[m.Row.Node][execution{uint32(m.Partition), m.Row.Attempt}], a.errs[m.Row.Node]
+	a, node := f.queryNodes(ctx, m.Run), m.Row.Node
+	if _, isAsked := a.errs[m.Row.Copy]; a.errs[node] != nil && m.Row.Copy != 0 {
+		if node = m.Row.Copy; !isAsked {
+			a.gaps[node], _, a.errs[node] = f.queryNode(ctx, node, m.Run.ID)
+		}
+	}
+	return a.gaps[node][execution{uint32(m.Partition), m.Row.Attempt}], a.errs[node]
 }
 
 // StdoutComplete reports whether the stdout of a committed output is complete. It is not if the output's node does not respond.
@@ -89,7 +94,7 @@ func (f *GapFinder) RunGaps(ctx context.Context, r *state.Run) (list []sheaf.Log
 		}
 	}
 	if e := r.Reduce; e.Done {
-		add(r.Partitions.Len(), state.Origin{Run: r, Partition: r.Partitions.Len(), Row: table.Row{Attempt: e.Attempt, Node: e.Node}})
+		add(r.Partitions.Len(), state.Origin{Run: r, Partition: r.Partitions.Len(), Row: table.Row{Attempt: e.Attempt, Node: e.Node, Copy: e.Copy}})
 	}
 	for _, log := range []sheaf.LogGap{stdout, stderr} {
 		if log.Missing > 0 {

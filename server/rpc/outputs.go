@@ -156,6 +156,9 @@ func (o *outputStream) publishGrant() []byte {
 // sendResult sends the location of the run's merged manifest, if its result is complete.
 func (o *outputStream) sendResult() error {
 	r := o.run
+	if r.Result.Expired {
+		return r.ExpiredError()
+	}
 	if !r.Complete() {
 		return sheaf.Unavailable.Errorf("run %s has no complete result: it is %s", r.ID, r.Status)
 	}

@@ -1376,6 +1376,7 @@ type Crowded struct {
 	Bytes         uint64                 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"` // to free
 	Files         uint64                 `protobuf:"varint,2,opt,name=files,proto3" json:"files,omitempty"` // to free, if there are too few free inodes
 	Runs          []*Kept                `protobuf:"bytes,3,rep,name=runs,proto3" json:"runs,omitempty"`
+	CanWait       bool                   `protobuf:"varint,4,opt,name=can_wait,json=canWait,proto3" json:"can_wait,omitempty"` // no work has asked for the space
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1429,6 +1430,13 @@ func (x *Crowded) GetRuns() []*Kept {
 		return x.Runs
 	}
 	return nil
+}
+
+func (x *Crowded) GetCanWait() bool {
+	if x != nil {
+		return x.CanWait
+	}
+	return false
 }
 
 // Kept is the disk space that a run uses on a node.
@@ -9977,11 +9985,12 @@ const file_wire_proto_rawDesc = "" +
 	"\x05whole\x18\x03 \x01(\bR\x05whole\"\x82\x01\n" +
 	"\vPullRequest\x123\n" +
 	"\aoutputs\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12>\n" +
-	"\rwithout_files\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\fwithoutFiles\"^\n" +
+	"\rwithout_files\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\fwithoutFiles\"y\n" +
 	"\aCrowded\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05files\x18\x02 \x01(\x04R\x05files\x12'\n" +
-	"\x04runs\x18\x03 \x03(\v2\x13.sheaf.wire.v1.KeptR\x04runs\"D\n" +
+	"\x04runs\x18\x03 \x03(\v2\x13.sheaf.wire.v1.KeptR\x04runs\x12\x19\n" +
+	"\bcan_wait\x18\x04 \x01(\bR\acanWait\"D\n" +
 	"\x04Kept\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x14\n" +

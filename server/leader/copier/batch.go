@@ -21,8 +21,8 @@ const (
 	slots = 2
 	// stallMs is how long a batch may make no progress until another node is tried. A client of 0.9.0 reports none, and gets oldStallMs.
 	stallMs, oldStallMs = 30_000, 600_000
-	// probeMs is how long a run waits for another try over a link that is known to fail.
-	probeMs = 2000
+	// probeMs is how long a run waits for another try over a link that is known to fail: until it would report progress.
+	probeMs = 3000
 	// After a failure, the next try follows after a delay that doubles between these.
 	minRetryMs, maxRetryMs = 250, 30_000
 	// The same for outputs that are too large or cannot be read.
@@ -68,6 +68,7 @@ type batch struct {
 // traffic is the use of a node's slots.
 type traffic struct {
 	in, out      use
+	stalled      int      // of in
 	size         int      // of its next batch as a source; 0 before the first
 	rejections   [2]block // for other purposes, and for repair
 	keepsUntilMs int64    // it loses no copy before, since a check has failed
@@ -148,6 +149,8 @@ func (c *Core) vacate(b *batch) {
 	c.trafficOf(b.to).in.add(b.purpose, -1)
 	if !b.isStalled {
 		c.trafficOf(b.from).out.add(b.purpose, -1)
+	} else {
+		c.trafficOf(b.to).stalled--
 	}
 }
 
@@ -274,6 +277,11 @@ func (c *Core) learn(snap *state.Snapshot, b *batch, reply *wire.Fetched, kept *
 		c.failLink(b, fmt.Sprintf("%s cannot copy from %s: %s", to, from, sheaf.Shorten(reply.Error, 400)), b.isTrial, nowMs)
 	default:
 		delete(c.links, link{b.from, b.to})
+		for l, f := range c.links { // the source works, so a run may wait for its other links again
+			if l.from == b.from {
+				f.isLasting = false
+			}
+		}
 		if count < b.size || count >= source.batchSize() { // it was cut short, or could have been larger
 			source.size = min(max(2*count, minOutputs), maxOutputs)
 		}
@@ -298,6 +306,7 @@ func (p *pass) expire() {
 		}
 		p.trafficOf(b.from).out.add(b.purpose, -1)
 		b.isStalled = true
+		p.trafficOf(b.to).stalled++
 		p.unmark(b)
 		p.failLink(b, fmt.Sprintf("the copy from %s to %s has stalled", nodeName(p.snap, b.from), nodeName(p.snap, b.to)), true, p.nowMs)
 		p.links[link{b.from, b.to}].untilMs = p.nowMs + maxRetryMs

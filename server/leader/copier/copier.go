@@ -18,8 +18,8 @@ import (
 const (
 	// restFactor limits planning to a quarter of a core.
 	restFactor = 3
-	// checkTimeout bounds a node's confirmation of one list of outputs.
-	checkTimeout = 30 * time.Second
+	// checkTimeout bounds a node's confirmation of one list of outputs, which it has to read.
+	checkTimeout = time.Hour
 	// maxWait is how long one request waits for copies. Its caller then repeats it.
 	maxWait = 10 * time.Second
 )

@@ -135,6 +135,9 @@ func (c *Core) Finished(snap *state.Snapshot, s *Step, isConfirmed bool, nowMs i
 	if s.shed == nil || !isConfirmed {
 		return "", nil
 	}
+	if !s.shed.Whole {
+		*c.trafficOf(s.node).rejection(forRepair) = block{obstacle{sheaf.CopyFull, nodeName(snap, s.node) + " is full"}, nowMs + refillMs}
+	}
 	return s.node, c.confirmShed(snap, s)
 }
 

@@ -22,6 +22,8 @@ const (
 	reliefMs = 1000
 	// checkDelayMs is how long a node keeps its copies after another holder has not confirmed its own.
 	checkDelayMs = 5000
+	// refillMs is how long repair leaves the space of dropped copies to the work that has waited for it.
+	refillMs = 15_000
 	// maxDropped is how many outputs one step drops.
 	maxDropped = 1 << 16
 )
@@ -116,7 +118,7 @@ func (p *pass) relieve(n *node, x *diskPressure) {
 	for _, isFirst := range []bool{false, true} { // so two full nodes each keep their own half
 		for _, r := range runs {
 			k := column{r.ID, isFirst}
-			if x.dropped[k] == 0 && (need.isEnough() || x.leaving[r.ID] || !needsSpace(p.snap)) {
+			if x.dropped[k] == 0 && (need.isEnough() || x.leaving[r.ID] || x.report.CanWait || !needsSpace(p.snap)) {
 				continue
 			}
 			if p.drop(r.Run, n, true, func(h table.Holders) bool { return (h.Node == n.Number) == isFirst }) && x.dropped[k] == 0 {
@@ -198,7 +200,7 @@ func (p *pass) evict(r *state.Run, n *node) bool {
 }
 
 // drop begins to drop some of a node's copies that have another good holder, and reports whether there are any. With deletes, the node then
-// frees their space, and the run does not wait for new ones.
+// frees their space, and the run waits for new ones only if another node has space.
 func (p *pass) drop(r *state.Run, n *node, deletes bool, match func(table.Holders) bool) bool {
 	var list []state.Holding
 	change := &fsm.ChangeCopies{Outputs: &wire.Executions{Run: string(r.ID)}, Drop: string(n.ID), Generation: r.Generation}
@@ -225,7 +227,14 @@ func (p *pass) drop(r *state.Run, n *node, deletes bool, match func(table.Holder
 	}
 	step := &Step{Run: r.ID, node: n.ID, Checks: p.checks(slices.Values(list), n), Command: change}
 	if deletes {
-		change.Waive, step.shed = n.Name+" is full", &wire.Shed{Outputs: change.Outputs, MergeAttempt: change.MergeAttempt}
+		step.shed = &wire.Shed{Outputs: change.Outputs, MergeAttempt: change.MergeAttempt}
+		if !p.canMove(r, n) {
+			change.Waive = n.Name + " is full"
+		}
+	} else { // a client of 0.9.0 cannot confirm anything
+		maps.DeleteFunc(step.Checks, func(id sheaf.NodeID, _ []*wire.Expected) bool {
+			return !p.nodes.byNumber[p.snap.Node(id).Number].canPull
+		})
 	}
 	p.addStep(step)
 	return true

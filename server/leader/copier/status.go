@@ -48,6 +48,16 @@ func (c *Core) Explain(snap *state.Snapshot, h state.Holding, nowMs int64) (code
 }
 
 func (p *pass) explain(h state.Holding) obstacle {
+	o := p.findObstacle(h)
+	if o == beingMade {
+		return cmp.Or(p.lastRejection(h.Run), o)
+	}
+	return o
+}
+
+var beingMade = obstacle{sheaf.CopyPending, "the second is being made"}
+
+func (p *pass) findObstacle(h state.Holding) obstacle {
 	v := p.newVisit(h.Run, p.purposeOf(h.Run))
 	t, ok := v.taskOf(h.Run, h.Holders())
 	number, _ := h.Content()
@@ -55,12 +65,11 @@ func (p *pass) explain(h state.Holding) obstacle {
 	case f != nil && f.isLasting:
 		return f.obstacle
 	case ok:
-		return cmp.Or(p.choose(h.Run, t, v.purposeOf(t)).obstacle, p.lastRejection(h.Run),
-			obstacle{sheaf.CopyPending, "the second is being made"})
+		return cmp.Or(p.choose(h.Run, t, v.purposeOf(t)).obstacle, beingMade)
 	case second != nil && second.role == away:
 		return second.obstacle
 	}
-	return obstacle{sheaf.CopyPending, "the second follows the end of the run"}
+	return obstacle{sheaf.CopyPending, "the second follows within a minute of the end of the run"}
 }
 
 // lastRejection returns the obstacle of a node that was full when it was last asked, unless a copy of the run is arriving. Otherwise the
@@ -145,7 +154,7 @@ func (c *Core) IsSettled(snap *state.Snapshot, r *state.Run, nowMs int64) bool {
 	}
 	p := c.newPass(snap, nowMs)
 	count, h := countOwn(p.protection, r)
-	return count == 0 || p.explain(h).code != sheaf.CopyPending
+	return count == 0 || p.findObstacle(h).code != sheaf.CopyPending
 }
 
 // Await changes how many callers wait for the copies of a finished run, which gives them precedence.

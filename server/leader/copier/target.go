@@ -40,6 +40,9 @@ func (p *pass) choose(r *state.Run, t task, why purpose) choice {
 	if !source.canPull && source.role != leaving {
 		return choice{obstacle: obstacle{sheaf.CopyOutdated, source.Name + " needs an upgrade"}}
 	}
+	if p.trafficOf(source.ID).out.all >= slots && len(p.links) == 0 {
+		return choice{}
+	}
 	var best *node
 	var worst obstacle
 	bestRankSeen, candidates, failedLinks, mayPass := -1, 0, 0, false
@@ -99,6 +102,8 @@ func (p *pass) admits(n *node, r *state.Run, source *node, why purpose) (o obsta
 		return obstacle{sheaf.CopyOutdated, n.Name + " needs an upgrade"}, false
 	case p.role(r, n.Number) == leaving, p.peek(r.ID).steps[n.ID]:
 		return obstacle{sheaf.CopyFull, n.Name + " is full"}, false
+	case p.trafficOf(n.ID).stalled >= slots:
+		return obstacle{sheaf.CopyUnreachable, "the copies to " + n.Name + " have stalled"}, false
 	case p.isBefore(rejection.untilMs):
 		return rejection.obstacle, false
 	case tooLarge != nil && p.isBefore(tooLarge.untilMs):
