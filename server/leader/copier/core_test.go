@@ -231,7 +231,7 @@ func TestFullDiskDropsOnlyForWaitingWork(t *testing.T) {
 	w.after(reliefMs)
 	w.wantRun("succeeded on a+b")
 	w.beforeStep = nil
-	w.after(checkDelayMs, "b evicts [0], whole false, checked [a]", "b evicts [], whole true, checked [a]",
-		"a to b as repair") // b decides whether it has room again
+	w.after(checkDelayMs, "b evicts [0], whole false, checked [a]", "b evicts [], whole true, checked [a]")
 	w.wantRun("succeeded on a+")
+	w.after(refillMs, "a to b as repair") // b decides whether it has room again
 }
