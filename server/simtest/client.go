@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -49,6 +50,9 @@ type client struct {
 	results     []result
 	outputs     map[execution]bool // files of attempts that succeeded
 	lostOutputs map[execution]bool // files lost with a broken disk
+	isCopy      map[execution]bool // fetched from another client
+	isFull      bool
+	destroyedMs int64              // when its disk was last replaced
 	seen        map[execution]bool // every execution ever assigned here: none may come twice
 
 	// Lost in a crash.
@@ -62,11 +66,14 @@ type client struct {
 	partitioned  bool   // disconnected from the network
 	registration uint64 // number of the latest registration
 	publishing   map[execution]bool
+	unsynced     map[execution]bool // of outputs
+	pushed       map[string]uint32  // the latest generation of each run that it has a push of
 }
 
 func newClient(w *world, i int) *client {
 	return &client{w: w, id: sheaf.NodeID(fmt.Sprintf("node%d", i)), alive: true, boot: 1, outputs: map[execution]bool{},
-		lostOutputs: map[execution]bool{}, seen: map[execution]bool{}, publishing: map[execution]bool{}}
+		lostOutputs: map[execution]bool{}, seen: map[execution]bool{}, publishing: map[execution]bool{},
+		isCopy: map[execution]bool{}, unsynced: map[execution]bool{}, pushed: map[string]uint32{}}
 }
 
 func (c *client) bootID() string { return fmt.Sprintf("%s-%d", c.id, c.boot) }
@@ -97,8 +104,12 @@ func (c *client) later(d int64, f func()) {
 func (c *client) register() {
 	c.registration++
 	registration := c.registration
+	var attributes map[string]string
+	if c.w.hasCopies() {
+		attributes = map[string]string{level.Attribute: fmt.Sprint(c.w.maxLevel)}
+	}
 	node, err := json.Marshal(sheaf.Node{ID: c.id, Name: string(c.id), Region: "here", Datacenter: "d", Address: "127.0.0.1:1",
-		Transient: c.transient,
+		Transient: c.transient, Attributes: attributes,
 		Resources: sheaf.Resources{CPU: 4000, Memory: 4 << 30, Disk: 4 << 30, Pids: 1000},
 		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}}})
 	if err != nil {
@@ -139,6 +150,7 @@ func (c *client) hello() {
 		Queued: toColumns(c.queue), Executing: toColumns(c.running), Finished: toColumns(finished)}
 	s.up(func(l *leader) { l.hello(s, h) })
 	c.flush()
+	c.reportSpace()
 	c.heartbeat(s)
 }
 

@@ -53,7 +53,7 @@ func (l *leader) place(plan []*fsm.Placement, done func(placed int)) {
 // plan schedules one run.
 func (l *leader) plan(r *state.Run) []*fsm.Placement {
 	w, snap := l.w, l.w.snap()
-	now := l.baseTimeMs + w.now - l.startMs
+	now := l.nowMs()
 	need := r.Need(min(now, snap.TimeMs()))
 	req := scheduler.Request{Job: r.Job}
 	kind := wire.Kind_KIND_PARTITION

@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -46,19 +47,16 @@ func (w *world) fault() {
 		}
 	case 7: // replace its disk: its committed outputs are gone
 		if c.alive && w.chance(2) {
-			w.crashClient(c)
-			for x := range c.outputs {
-				c.lostOutputs[x] = true
-			}
-			clear(c.outputs)
-			c.results = nil
+			c.destroyDisk(w.between(50, 2*leaseMs+graceMs))
 		}
 	}
 }
 
 // crashClient kills a client's agent. Some executions survive and are found after the restart. The client reports files to the leader of
 // which it has no record.
-func (w *world) crashClient(c *client) {
+func (w *world) crashClient(c *client) { w.crashClientFor(c, w.between(50, 2*leaseMs)) }
+
+func (w *world) crashClientFor(c *client, downMs int64) {
 	if !c.alive {
 		return
 	}
@@ -67,6 +65,9 @@ func (w *world) crashClient(c *client) {
 	c.queue = nil
 	c.results = slices.DeleteFunc(c.results, func(r result) bool { return r.executor != nil })
 	clear(c.publishing)
+	clear(c.pushed)
+	maps.DeleteFunc(c.outputs, func(x execution, _ bool) bool { return c.unsynced[x] })
+	clear(c.unsynced)
 	var survived []execution
 	for _, x := range c.running {
 		if x.kind == wire.Kind_KIND_PARTITION && w.chance(3) {
@@ -74,7 +75,7 @@ func (w *world) crashClient(c *client) {
 		}
 	}
 	c.running = survived
-	w.after(w.between(50, 2*leaseMs), func() { c.restart() })
+	w.after(downMs, c.restart)
 }
 
 func cutStream(s *stream) *stream {
@@ -104,7 +105,9 @@ func (c *client) restart() {
 func (c *client) orphans() []execution {
 	var all []execution
 	for x := range c.outputs {
-		all = append(all, x)
+		if !c.isCopy[x] && x != manifestOf(x) {
+			all = append(all, x)
+		}
 	}
 	sortExecutions(all)
 	var reported []execution
@@ -171,6 +174,9 @@ func (w *world) unfinished() string {
 		if len(c.queue)+len(c.running)+len(c.results) > 0 {
 			return fmt.Sprintf("%s still has queued %v, running %v and results %v", c.id, c.queue, c.running, c.results)
 		}
+	}
+	if w.hasCopies() {
+		return w.uncopied()
 	}
 	return ""
 }

@@ -20,6 +20,7 @@ type leader struct {
 	baseTimeMs    int64 // cluster time at that moment
 	core          *dispatch.Core
 	queue         *broker.Queue
+	copies        *copyLoop
 	streams       []*stream // the latest of each node
 	lastContact   map[sheaf.NodeID]int64
 	inflight      []*proposal
@@ -44,7 +45,7 @@ func (w *world) elect() {
 	if l.baseTimeMs == 0 {
 		l.baseTimeMs = w.now
 	}
-	w.leader = l
+	w.leader, l.copies = l, newCopyLoop(l)
 	for n := range w.snap().Nodes() {
 		l.lastContact[n.ID] = w.now // one full period forevery known node
 	}
@@ -116,9 +117,12 @@ func (w *world) crashLeader() {
 	w.after(w.between(100, 2500), w.elect)
 }
 
+// nowMs returns the cluster time.
+func (l *leader) nowMs() int64 { return l.baseTimeMs + l.w.now - l.startMs }
+
 // stamp sets the leader's cluster time in a command.
 func (l *leader) stamp(c *fsm.Command) *fsm.Command {
-	c.TimeMs = l.baseTimeMs + l.w.now - l.startMs
+	c.TimeMs = l.nowMs()
 	return c
 }
 
@@ -158,7 +162,9 @@ func (l *leader) propose(c *fsm.Command, reply func(fsm.Reply)) {
 		}
 		p.done = true
 		l.inflight = slices.DeleteFunc(l.inflight, func(x *proposal) bool { return x == p })
+		before := l.w.snap()
 		r := l.w.apply(l.stamp(c))
+		l.copies.follow(c, r, before)
 		if reply != nil {
 			reply(r)
 		}
@@ -228,7 +234,7 @@ func (l *leader) tick() {
 	w := l.w
 	w.after(w.between(40, 120), l.tick)
 	snap := w.snap()
-	now := l.baseTimeMs + w.now - l.startMs
+	now := l.nowMs()
 	if d := snap.NextDeadlineMs(); d > 0 && d <= now || now-snap.TimeMs() > 500 {
 		l.propose(fsm.NewCommand(&fsm.AdvanceTime{}), nil)
 	}
@@ -252,6 +258,7 @@ func (l *leader) tick() {
 	l.compareRuns()
 	l.evaluate()
 	l.mitigate(snap)
+	l.copies.endDrains(snap)
 	l.pump()
 }
 
@@ -303,6 +310,11 @@ func (l *leader) hello(s *stream, h *wire.Hello) {
 	l.streams = slices.DeleteFunc(l.streams, func(x *stream) bool { return x.node == s.node })
 	l.streams = append(l.streams, s)
 	s.down(func(c *client) { c.welcome(rec.Kill, rec.Start) })
+	l.copies.core.NodesChanged()
+	l.copies.wake(5)
+	if w.hasCopies() && s.client.destroyedMs > 0 {
+		l.copies.checkOutputs(s)
+	}
 	for _, x := range rec.Release {
 		l.propose(fsm.NewCommand(x), nil)
 	}

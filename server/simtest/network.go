@@ -63,6 +63,10 @@ func (s *stream) cut() {
 	}
 	s.open = false
 	s.leader.core.Closed(s.node, s.number)
+	if s.number != 0 {
+		s.leader.copies.core.Disconnected(s.node)
+		s.leader.copies.wake(5)
+	}
 	s.w.after(s.w.between(1, 800), func() {
 		if s.client.stream == s {
 			s.client.disconnected()

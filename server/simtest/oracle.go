@@ -20,6 +20,9 @@ type oracle struct {
 	sessions map[string]uint64
 	history  *history
 	ranOn    map[execution]string
+	// lostManifests were missing on their last holder. A real leader records a lost output in their place.
+	lostManifests map[execution]bool
+	generations   map[execution]uint32
 	// succeeded has the runs that ever succeeded. nodes has the partition of an ops run that each node executes.
 	succeeded map[string]bool
 	nodes     map[string]map[string]uint32
@@ -35,17 +38,17 @@ type shadowRun struct {
 
 // shadow is the model's entry for a partition, a split, a merge or a reduce.
 type shadow struct {
-	fence         uint32
-	valid         []placement
-	holder        string          // of the committed output
-	committed     uint32          // attempt; 0 means none
-	failed        map[uint32]bool // attempts with a recorded failure
-	failures      int             // number of different failures since the last reset
-	losses        int             // on lasting clients
-	checkpoint    uint32          // attempt
-	adopted       bool            // the output was reused
-	invalidations uint16          // number of times that a committed output was invalidated
-	commits       map[uint16]uint32
+	fence          uint32
+	valid          []placement
+	holder, second string          // of the committed output
+	committed      uint32          // attempt; 0 means none
+	failed         map[uint32]bool // attempts with a recorded failure
+	failures       int             // number of different failures since the last reset
+	losses         int             // on lasting clients
+	checkpoint     uint32          // attempt
+	adopted        bool            // the output was reused
+	invalidations  uint16          // number of times that a committed output was invalidated
+	commits        map[uint16]uint32
 }
 
 // placement is a valid attempt with its node.
@@ -56,7 +59,8 @@ type placement struct {
 
 func newOracle(w *world) *oracle {
 	return &oracle{succeeded: map[string]bool{}, nodes: map[string]map[string]uint32{}, w: w, runs: map[string]*shadowRun{},
-		sessions: map[string]uint64{}, history: newHistory(w.out.Seed), ranOn: map[execution]string{}}
+		sessions: map[string]uint64{}, history: newHistory(w.out.Seed), ranOn: map[execution]string{},
+		generations: map[execution]uint32{}, lostManifests: map[execution]bool{}}
 }
 
 // shadow returns the model's entry for an execution, or nil if the partition does not exist.
@@ -119,7 +123,11 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 			o.history.reset(b.RetryRun.Run, before, after)
 		case *fsm.Command_InvalidateOutput:
 			run := b.InvalidateOutput.Outputs.Run
-			o.restarted(before.Run(sheaf.RunID(run)), after.Run(sheaf.RunID(run)))
+			was, is := before.Run(sheaf.RunID(run)), after.Run(sheaf.RunID(run))
+			if b.InvalidateOutput.Note && r.Partitions == 0 && was.Reduce.Done == is.Reduce.Done {
+				break // nothing starts again
+			}
+			o.restarted(was, is)
 			o.checkInvalidation(sheaf.RunID(run), before, after)
 			o.history.reset(run, before, after)
 			o.w.out.Invalidated += r.Partitions
@@ -143,6 +151,9 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 		if run.Modified == after.Index() {
 			o.compare(before, after, run)
 		}
+	}
+	if o.w.hasCopies() {
+		o.checkCopies(c, before, after)
 	}
 	if o.w.hasQuotas() {
 		o.checkQuotas(after)
@@ -188,7 +199,7 @@ func (o *oracle) placed(c *fsm.ApplyPlan, r fsm.Reply) {
 			}
 			s.fence = x.attempt
 			s.valid = append(s.valid, placement{x.attempt, p.Node})
-			o.ranOn[x] = p.Node
+			o.ranOn[x], o.generations[x] = p.Node, e.Generation
 			o.history.placed(x)
 		})
 	}
@@ -209,10 +220,10 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 		}
 		validIndex := s.find(x.Attempt[i], x.RanOn())
 		outcome := sheaf.Outcome(x.Outcome[i])
-		violation := ""
+		violation, isHolder := "", s.holder == x.Node || s.second == x.Node
 		switch v {
 		case wire.Verdict_VERDICT_ALREADY:
-			if s.committed != x.Attempt[i] || x.Executor != "" && s.holder != x.Node {
+			if s.committed != x.Attempt[i] || x.Executor != "" && !isHolder {
 				violation = "is not committed there"
 			}
 		case wire.Verdict_VERDICT_COMMITTED:
@@ -229,7 +240,7 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 			}
 			s.commits[s.invalidations] = x.Attempt[i]
 			o.checkHeld(x, i, after)
-			s.committed, s.valid, s.holder, s.checkpoint = x.Attempt[i], nil, x.Node, 0
+			s.committed, s.valid, s.holder, s.second, s.checkpoint = x.Attempt[i], nil, x.Node, "", 0
 			o.w.out.Commits++
 		case wire.Verdict_VERDICT_RESEND:
 			if validIndex < 0 || currentSession {
@@ -240,7 +251,7 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 				violation = "is invalid, or of a lasting client"
 			}
 		case wire.Verdict_VERDICT_SUPERSEDED:
-			if validIndex >= 0 || s.committed == x.Attempt[i] && (x.Executor == "" || s.holder == x.Node) {
+			if validIndex >= 0 || s.committed == x.Attempt[i] && (x.Executor == "" || isHolder) {
 				violation = "is valid"
 			}
 		case wire.Verdict_VERDICT_CANCELLED:

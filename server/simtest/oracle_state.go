@@ -177,7 +177,9 @@ func (o *oracle) compareExec(run *state.Run, kind string, s *shadow, e state.Exe
 func (o *oracle) checkLifecycle(old, run *state.Run) {
 	w := o.w
 	if old != nil && old.Status.Terminal() && old.Generation == run.Generation {
-		if old.Status != run.Status || old.Result != run.Result || old.Counts() != run.Counts() || old.EndedMs != run.EndedMs {
+		result := run.Result
+		result.Node, result.Copy = old.Result.Node, old.Result.Copy
+		if old.Status != run.Status || old.Result != result || old.Counts() != run.Counts() || old.EndedMs != run.EndedMs {
 			w.fail("run %s was %s and changes: %+v to %+v", run.ID, old.Status, old.Stub(), run.Stub())
 		}
 	}

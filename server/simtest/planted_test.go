@@ -15,6 +15,9 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 		{"nopush", "counts before a lasting client has it"},
 		{"stalequota", "exceeds its limit"},
 		{"lostrelease", "after 300 s without faults"},
+		{"nosync", "has no synced copy"},
+		{"stalecopy", "has no synced copy"},
+		{"evictretry", "after an eviction"},
 	} {
 		t.Run(c.fault, func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", "planted", "-count=1",

@@ -49,6 +49,7 @@ func (c *client) publish(x execution, r *state.Run, result [32]byte) {
 			c.discard(x)
 			c.end(x, newResult(x, sheaf.OutcomeFailed))
 		default:
+			c.outputs[manifestOf(x)] = true
 			c.seal(x, &wire.SealResultRequest{Run: x.run, MergeAttempt: x.attempt, Digest: result[:]}, func() {
 				c.putManifest(x, generation, x.attempt, result)
 			}, func() { c.discard(x) })
@@ -108,7 +109,7 @@ func (c *client) seal(x execution, req *wire.SealResultRequest, sealed, supersed
 		k := &wire.SealResultRequest{Run: req.Run, Generation: req.Generation, MergeAttempt: req.MergeAttempt, Digest: req.Digest,
 			Published: req.Published, Node: string(c.id), Session: c.session}
 		w.call(c, func(l *leader) {
-			l.propose(fsm.NewCommand(&fsm.SealResult{Request: k}), func(r fsm.Reply) {
+			l.seal(k, func(r fsm.Reply) {
 				w.respond(c, func() {
 					if answered || !c.isRunning(x) || r.Verdict == wire.Verdict_VERDICT_RESEND {
 						return

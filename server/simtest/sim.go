@@ -2,6 +2,10 @@
 // models; and a seed determines the clock and the network. The simulation crashes clients and leaders, and it disconnects, delays, repeats
 // and loses messages. After every command it compares the log's decisions with its own model. The same seed always produces the same log,
 // byte for byte.
+//
+// Two seeds in five also drive the real core of the copier, over disks that lose what is not synced, fill up, are drained and are
+// destroyed. oracle_copies.go checks the holders, the wait for copies, waivers, drops and evictions. Such a seed ends with the loss of one
+// more disk, which must cost nothing. Logs of tasks, uploads, the removal of clients and the deletion of a run's files are not modelled.
 package simtest
 
 import (
@@ -56,6 +60,10 @@ type Outcome struct {
 	Saved       int // checkpoints
 	Restores    int // leaders that started from a snapshot
 	Charged     int // runs with usage
+	Copied      int // outputs and manifests
+	Protected   int // runs that succeeded with two copies
+	Waived      int // waits for copies that the leader ended
+	Shed        int // evictions
 	Digest      string
 	Log         [][]byte // the entries, in order
 	History     *history // for the linearizability check
@@ -93,6 +101,7 @@ type world struct {
 	bucket        *bucket
 	coroutines    []*coroutine // in progress
 	faultsStopped bool
+	copiedMs      int64 // when a client last got an order that made it write
 	hash          hash.Hash64
 	out           Outcome
 }
@@ -126,11 +135,9 @@ func RunAtLevel(seed uint64, maxLevel uint32) (out Outcome, err error) {
 		w.step()
 	}
 	w.heal()
-	for deadline := w.now + drainTimeoutMs; !w.idle(); {
-		if w.now > deadline {
-			w.fail("%s after %d s without faults", w.unfinished(), drainTimeoutMs/1000)
-		}
-		w.step()
+	w.settle()
+	if w.hasCopies() {
+		w.loseOneDisk()
 	}
 	w.oracle.final()
 	w.bucket.final()
@@ -139,6 +146,18 @@ func RunAtLevel(seed uint64, maxLevel uint32) (out Outcome, err error) {
 	w.out.Commands, w.out.Log = len(w.log), w.log
 	w.out.History = w.oracle.history
 	return w.out, nil
+}
+
+// settle runs until everything has ended.
+func (w *world) settle() {
+	for deadline := w.now + drainTimeoutMs; !w.idle(); {
+		if w.now > deadline {
+			w.fail("%s after %d s without faults", w.unfinished(), drainTimeoutMs/1000)
+		}
+		for next := w.now + 100; w.now < next; { // looking is dearer than a step
+			w.step()
+		}
+	}
 }
 
 func (w *world) begin() {
@@ -159,6 +178,9 @@ func (w *world) begin() {
 	if w.hasPools() {
 		w.launch()
 		w.drainBriefly()
+	}
+	if w.hasCopies() {
+		w.after(w.between(0, 5000), w.crowd)
 	}
 }
 

@@ -59,6 +59,10 @@ func TestSeeds(t *testing.T) {
 		all.Pushed += out.Pushed
 		all.Saved += out.Saved
 		all.Charged += out.Charged
+		all.Copied += out.Copied
+		all.Protected += out.Protected
+		all.Waived += out.Waived
+		all.Shed += out.Shed
 		if done := s - first + 1; done%progressInterval == 0 {
 			t.Logf("%d of %d seeds", done, n)
 		}
@@ -72,6 +76,7 @@ func TestSeeds(t *testing.T) {
 		all.Inherited)
 	t.Logf("%d transient clients, %d pushed results, %d checkpoints, %d placements under a limit", all.Vanished, all.Pushed, all.Saved,
 		all.Limited)
+	t.Logf("%d copies, %d protected runs, %d waivers, %d evictions", all.Copied, all.Protected, all.Waived, all.Shed)
 	if *seed < 0 {
 		for label, n := range map[string]int{"commits": all.Commits, "merges": all.Merges, "reduces": all.Reduces, "losses": all.Losses,
 			"backups": all.Backups, "retractions": all.Retracted, "retries": all.Retries, "invalidations": all.Invalidated,
@@ -80,7 +85,8 @@ func TestSeeds(t *testing.T) {
 			"unblocked runs": all.Unblocked, "placements under a limit": all.Limited,
 			"reused outputs": all.Reused, "unchanged results": all.Unchanged, "results published": all.Published,
 			"publications inherited": all.Inherited, "pushed results": all.Pushed, "checkpoints": all.Saved,
-			"runs with usage": all.Charged} {
+			"runs with usage": all.Charged, "copies": all.Copied, "protected runs": all.Protected, "waivers": all.Waived,
+			"evictions": all.Shed} {
 			if n == 0 {
 				t.Errorf("got no %s in any seed, want some", label)
 			}

@@ -116,6 +116,9 @@ func (c *client) merge(x execution) {
 			w.respond(c, func() { c.putManifest(x, r.Generation, r.Result.Attempt, r.Result.Digest) })
 			return
 		}
+		if w.hasCopies() && !l.mergeable(r) { // a reused output may have been lost since the placement
+			return
+		}
 		lost := &wire.Executions{Run: x.run, Generation: r.Generation}
 		for _, part := range r.Committed(0, 0) {
 			for i := part.First; i <= part.Last; i++ {
@@ -124,6 +127,10 @@ func (c *client) merge(x execution) {
 					return // the client is unreachable now
 				}
 				if !holder.outputs[producer] {
+					if m, _ := snap.Origin(r, i); m.Row.Copy != 0 && m.Row.Output != (table.Digest{}) {
+						l.copies.missing(holder.id, &wire.Lacking{Outputs: toColumns([]execution{producer})[0]})
+						return
+					}
 					attempt := producer.attempt
 					if r.Row(i).State == sheaf.PartitionReused {
 						attempt = 0
@@ -137,7 +144,11 @@ func (c *client) merge(x execution) {
 			if !holder.alive || holder.partitioned {
 				return
 			}
-			if !holder.outputs[execution{x.run, wire.Kind_KIND_REDUCE, uint32(r.Partitions.Len()), e.Attempt}] {
+			if reduce := stored(r, r.Partitions.Len(), e.Attempt); !holder.outputs[reduce] {
+				if e.Copy != 0 {
+					l.copies.missing(holder.id, &wire.Lacking{Outputs: toColumns([]execution{reduce})[0]})
+					return
+				}
 				state.AppendExecution(lost, r.Partitions.Len(), e.Attempt)
 			}
 		}
@@ -155,10 +166,14 @@ func (c *client) merge(x execution) {
 			w.respond(c, func() { c.publish(x, r, digest) })
 			return
 		}
+		if !c.isRunning(x) {
+			return
+		}
+		c.outputs[manifestOf(x)] = true
 		req := &wire.SealResultRequest{Run: x.run, MergeAttempt: x.attempt, Digest: digest[:], Node: string(c.id), Session: c.session}
 		w.after(w.between(1, 200), func() {
 			w.call(c, func(l *leader) {
-				l.propose(fsm.NewCommand(&fsm.SealResult{Request: req}), func(rep fsm.Reply) {
+				l.seal(req, func(rep fsm.Reply) {
 					w.respond(c, func() {
 						if rep.Verdict == wire.Verdict_VERDICT_RESEND || !c.isRunning(x) {
 							return

@@ -114,6 +114,7 @@ func (c *client) hold(r result, from *client) {
 	if !c.alive || c.partitioned || slices.ContainsFunc(c.results, func(x result) bool { return x.execution == r.execution }) {
 		return
 	}
+	c.pushed[r.run] = max(c.pushed[r.run], c.w.oracle.generations[r.execution])
 	r.executor, r.sentMs, r.written = from, 0, !c.outputs[r.execution]
 	if r.digest != [32]byte{} {
 		c.outputs[r.execution] = true
@@ -155,7 +156,7 @@ func (w *world) drainBriefly() {
 			w.after(500, cancel)
 		}
 	}
-	w.after(w.between(100, 1000), cancel)
+	w.after(w.between(100, 1500), cancel)
 }
 
 // checkTransientPlacement checks that a transient client gets only work that it may do.

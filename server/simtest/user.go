@@ -224,6 +224,9 @@ func (u *user) submit() {
 		job.Retry.MaxMemory = 3 << 20
 	}
 	job.Task.Checkpoint = w.hasPools() && !job.Reuse && w.seededHash("checkpoint %s", sub.id)%2 == 0
+	if w.hasCopies() && w.seededHash("copies %s", sub.id)%8 == 0 {
+		job.Copies = 1
+	}
 	if w.chance(6) {
 		job.Timeout = sheaf.Duration(time.Duration(1+w.rng.IntN(8)) * time.Second)
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -36,8 +37,9 @@ type execution struct {
 func (n *node) register() {
 	l := n.region.leader
 	l.propose(fsm.NewCommand(&fsm.RegisterNode{
-		BootId:   fmt.Sprint(n.boot),
-		NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q,"drivers":[{"name":"mock","healthy":true}]}`, n.id, n.id),
+		BootId: fmt.Sprint(n.boot),
+		NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q,"drivers":[{"name":"mock","healthy":true}],"attributes":{%q:"%d"}}`,
+			n.id, n.id, level.Attribute, level.Newest),
 	}), func(r fsm.Reply) {
 		if n.gone {
 			return
@@ -196,9 +198,14 @@ func (n *node) merge(run string, generation, attempt uint32, attempts int) {
 			}
 		}
 	}
-	l.propose(fsm.NewCommand(&fsm.SealResult{Request: &wire.SealResultRequest{
+	seal := l.copier.Seal(l.snap(), &wire.SealResultRequest{
 		Run: run, Generation: generation, MergeAttempt: attempt, Digest: make([]byte, 32), Node: string(n.id), Session: n.session,
-	}}), func(r fsm.Reply) {
+	})
+	if seal == nil {
+		n.mergeLater(run, generation, attempt, attempts)
+		return
+	}
+	l.propose(fsm.NewCommand(seal), func(r fsm.Reply) {
 		if r.Verdict == wire.Verdict_VERDICT_RESEND {
 			n.mergeLater(run, generation, attempt, attempts)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/dispatch"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/leader/copier"
 	"github.com/sheaf-run/agent/server/multiregion/share"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -32,6 +33,7 @@ type leader struct {
 	alive           bool
 	since           int64
 	core            *dispatch.Core
+	copier          *copier.Core
 	workers         map[string]*session   // regions that run partitions for this one
 	homes           map[string]*session   // regions for which this one runs partitions
 	disconnectedAt  map[string]int64      // since when a region has no session here
@@ -49,7 +51,11 @@ type proposal struct {
 func newRegion(w *world, name string) *region {
 	r := &region{w: w, name: name, m: fsm.New(state.New(&state.MemoryChunks{}))}
 	r.apply(fsm.NewCommand(&fsm.Bootstrap{ClusterId: "cluster-" + name, Region: "global"}))
-	r.apply(fsm.NewCommand(&fsm.RaiseLevel{Level: level.Newest}))
+	raise := &fsm.RaiseLevel{Level: level.Newest}
+	if w.out.Seed < firstCopyingSeed {
+		raise.Level = level.Copies - 1
+	}
+	r.apply(fsm.NewCommand(raise))
 	for i := range 2 {
 		r.nodes = append(r.nodes, &node{region: r, id: sheaf.NodeID(fmt.Sprint(name, i+1)), running: map[execution]bool{}})
 	}
@@ -83,7 +89,7 @@ func (r *region) elect() {
 	}
 	l := &leader{region: r, alive: true, since: r.w.now, core: dispatch.New(), workers: map[string]*session{}, homes: map[string]*session{},
 		disconnectedAt: map[string]int64{}, listRequestedAt: map[sheaf.RunID]int64{}}
-	r.leader, l.outages = l, map[string]outage{}
+	r.leader, l.outages, l.copier = l, map[string]outage{}, copier.NewCore(l, outputGraceMs, 0)
 	for _, n := range r.snap().Regions() {
 		l.disconnectedAt[n.Remote] = r.w.now
 	}
@@ -204,6 +210,7 @@ func (l *leader) tick() {
 		l.homes[name].heartbeat()
 	}
 	l.expireLeases()
+	l.copy()
 	snap := l.snap()
 	plan := &fsm.ApplyPlan{}
 	for r := range snap.LiveRuns() {

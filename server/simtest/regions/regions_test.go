@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	from  = flag.Uint64("from", 0, "the first seed that TestSeeds runs")
+	from  = flag.Uint64("from", firstCopyingSeed, "the first seed that TestSeeds runs")
 	seeds = flag.Int("seeds", 100, "how many seeds TestSeeds runs")
 	seed  = flag.Int64("seed", -1, "the one seed that TestSeeds runs")
 )
@@ -63,7 +63,7 @@ func TestBlockedRegions(t *testing.T) {
 	}
 }
 
-// TestFormerFailures runs seeds beyond those of TestSeeds that have found faults.
+// TestFormerFailures runs seeds outside those of TestSeeds that have found faults.
 func TestFormerFailures(t *testing.T) {
 	for seed, fault := range map[uint64]string{
 		245: "a home killed attempts in the share of another home's run with the same ID",
@@ -80,7 +80,7 @@ func TestFormerFailures(t *testing.T) {
 func TestPlantedFaultsAreFound(t *testing.T) {
 	for _, c := range []struct{ fault, from, finding string }{
 		{"nofence", "0", "its home has committed"},
-		{"noepoch", "75", "without faults"},
+		{"noepoch", "125", "without faults"},
 		{"early", "0", "counts as silent"},
 	} {
 		t.Run(c.fault, func(t *testing.T) {

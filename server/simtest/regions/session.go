@@ -242,6 +242,7 @@ func (s *session) report() {
 	}
 	for _, run := range s.book.Runs() {
 		if x := s.book.Ended(snap, run); x != nil {
+			s.worker.checkCopied(x)
 			s.up(func() { s.commit(x) })
 		}
 	}

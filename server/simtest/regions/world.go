@@ -1,8 +1,8 @@
-// Package regions simulates runs over several regions. The state machine, the dispatch core and package share are real. The rest is
-// modelled: leaders, clients, and the network between regions. A seed determines everything. The simulation cuts regions off, crashes
-// leaders and nodes, loses clients, outputs and whole regions, restores old snapshots, retries runs, and deletes runs and submits others
-// under their IDs. It compares every output that a home commits with the run and the partition that produced it. Once the faults stop,
-// every run must end, and retries must make every result readable.
+// Package regions simulates runs over several regions. The state machine, the cores of dispatch and the copier, and package share are real.
+// The rest is modelled: leaders, clients, and the network between regions. A seed determines everything. The simulation cuts regions off,
+// crashes leaders and nodes, loses clients, outputs and whole regions, restores old snapshots, retries runs, and deletes runs and submits
+// others under their IDs. It compares every output that a home commits with the run and the partition that produced it. Once the faults
+// stop, every run must end, and retries must make every result readable.
 package regions
 
 import (
@@ -24,6 +24,9 @@ const (
 	outputGraceMs  = 2_000   // until outputs on a node that is down are invalidated
 	acceptMs       = 2_000   // until an operator accepts a restored region
 )
+
+// firstCopyingSeed is the first seed whose regions keep two copies. Lower ones stay below that level, so that they keep their histories.
+const firstCopyingSeed = 1000
 
 // firstBlockingSeed is the first seed in which regions also report that they have no usable client. Lower seeds keep their histories,
 // on which the tests of planted faults rely.
