@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/command"
 	"github.com/sheaf-run/agent/drivers/builtin"
+	"github.com/sheaf-run/agent/internal/startheap"
 	"github.com/sheaf-run/agent/jobspec"
 )
 
@@ -15,6 +16,9 @@ var commit string
 func main() {
 	if jobspec.IsChild(os.Args) {
 		os.Exit(jobspec.ChildMain(os.Args, os.Stdin, os.Stdout))
+	}
+	if len(os.Args) > 1 && os.Args[1] == "plugin" { // many of these stay, and should stay small
+		startheap.End()
 	}
 	if handled, code := builtin.PluginMain(os.Args[1:]); handled {
 		os.Exit(code)

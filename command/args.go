@@ -3,7 +3,6 @@ package command
 import (
 	"cmp"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -56,7 +56,7 @@ func normalizeArgs(c *cobra.Command, args []string) []string {
 const takesPaths = "paths"
 
 // attachedNumber matches a flag of one letter with its number, as in -j4.
-var attachedNumber = regexp.MustCompile(`^-([a-z])([0-9]+)$`)
+var attachedNumber = lazy.Regexp(`^-([a-z])([0-9]+)$`)
 
 // rewriteArg returns the long form of -j4 and -0, and ./-x for a path -x that is not a flag. It returns "" for other arguments.
 func rewriteArg(c *cobra.Command, arg string) string {
@@ -81,7 +81,7 @@ func rewriteArg(c *cobra.Command, arg string) string {
 	return ""
 }
 
-var startsWithLetter = regexp.MustCompile(`^[A-Za-z]`)
+var startsWithLetter = lazy.Regexp(`^[A-Za-z]`)
 
 // flagName returns the name in -name, --name or -name=value, or "" for any other argument and for -h.
 func flagName(arg string) (name string, hasValue bool) {

@@ -5,7 +5,10 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/startheap"
 )
 
 const (
@@ -29,6 +32,7 @@ func paceCollector(percent int, isBusy bool) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
+	isPaced.Store(true)
 	if isBusy {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 		metrics.Read(live)
@@ -44,4 +48,20 @@ func paceCollector(percent int, isBusy bool) {
 func gcPercent(live uint64, percent int) int {
 	const maxPercent = usualGCPercent * smallHeap / goSmallHeap
 	return min(max(int(100*smallHeap/max(live, 1))-100, percent), maxPercent)
+}
+
+// isPaced says that paceCollector has set the pace.
+var isPaced atomic.Bool
+
+// endStartHeap gives a command that is not paced the usual GOGC, from its first collection on.
+func endStartHeap() {
+	if os.Getenv("GOGC") != "" {
+		startheap.End()
+		return
+	}
+	runtime.AddCleanup(new(*int), func(struct{}) {
+		if !isPaced.Load() {
+			startheap.End()
+		}
+	}, struct{}{})
 }

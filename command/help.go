@@ -2,19 +2,19 @@ package command
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 func init() { cobra.AddTemplateFunc("flagSections", flagSections) }
 
 // flagLine matches a line of flag usages, with the text behind the dashes and the description.
-var flagLine = regexp.MustCompile(`^ {2}(-h, | {4})--(.*?) {3,}(.*)$`)
+var flagLine = lazy.Regexp(`^ {2}(-h, | {4})--(.*?) {3,}(.*)$`)
 
 // oneDash rewrites flag usages with a single dash, as this program documents them.
 func oneDash(usages string) string {

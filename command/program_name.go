@@ -2,11 +2,12 @@ package command
 
 import (
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -25,7 +26,7 @@ func typedName(path string) string {
 }
 
 // programWord matches "agent" where a command line may begin, and the word after it.
-var programWord = regexp.MustCompile("(?:^|[\\s`(])(agent) ([-[a-z]+)")
+var programWord = lazy.Regexp("(?:^|[\\s`(])(agent) ([-[a-z]+)")
 
 // determiners are the words after which "agent" is the noun.
 var determiners = []string{"an", "the", "this", "that", "its", "each", "every", "no", "another"}

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -9,13 +8,14 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
 	// commandLine matches possible command lines in a message, up to their flags and arguments.
-	commandLine = regexp.MustCompile(`\bagent( [a-z][a-z-]*)+`)
+	commandLine = lazy.Regexp(`\bagent( [a-z][a-z-]*)+`)
 	// regionArgument matches the flags and arguments of a command line if they include -region.
-	regionArgument = regexp.MustCompile("^[^\n`]* --?region[ =]")
+	regionArgument = lazy.Regexp("^[^\n`]* --?region[ =]")
 )
 
 // regionlessCommands are the commands and groups that use no agent, or always the connected one.

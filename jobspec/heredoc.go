@@ -3,16 +3,16 @@ package jobspec
 import (
 	"bytes"
 	"cmp"
-	"regexp"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // heredocOpening matches the opening of a heredoc as a shell accepts it. It captures the operator and the marker.
-var heredocOpening = regexp.MustCompile(`^(<<-?)[ \t]*['"\\]?(\pL[\pL\pN_-]*)?`)
+var heredocOpening = lazy.Regexp(`^(<<-?)[ \t]*['"\\]?(\pL[\pL\pN_-]*)?`)
 
 // checkHeredocs rejects the first heredoc whose opening HCL does not recognize. The parser would read its text as HCL, and report
 // errors in each line.

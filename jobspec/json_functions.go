@@ -2,12 +2,13 @@ package jobspec
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 	"github.com/zclconf/go-cty/cty/function/stdlib"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // jsonEncode is the library's jsonencode, but preserves the spelling of numbers: 1.10 stays 1.10. If the spelling is
@@ -39,7 +40,7 @@ var jsonEncode = function.New(&function.Spec{
 })
 
 // markedNumber matches a number that is marked because the library's encoder would change its spelling.
-var markedNumber = regexp.MustCompile(`"` + encodingMark + `([-0-9.]+)` + encodingMark + `"`)
+var markedNumber = lazy.Regexp(`"` + encodingMark + `([-0-9.]+)` + encodingMark + `"`)
 
 // jsonDecode is the library's jsondecode, but records the spelling of numbers.
 var jsonDecode = function.New(&function.Spec{

@@ -2,10 +2,10 @@ package jobspec
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // mebibyte is the default unit of memory and disk.
@@ -55,7 +55,7 @@ func (c *checker) resources(path string, r *sheaf.Resources) {
 }
 
 // deviceKind is the form of a kind of device in CDI specifications: a vendor and a class.
-var deviceKind = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*/[A-Za-z0-9][A-Za-z0-9._-]*$`)
+var deviceKind = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9.-]*/[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 func (c *checker) device(path string, d sheaf.Device) {
 	switch {

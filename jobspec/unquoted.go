@@ -1,17 +1,17 @@
 package jobspec
 
 import (
-	"regexp"
-
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
-	isoDate = regexp.MustCompile(`^[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$`)
+	isoDate = lazy.Regexp(`^[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$`)
 	// joinedDigits matches dates, ranges and IDs, such as 2024-03, 1-20 and 04/03/2024. It does not match a fraction such as 1/3.
-	joinedDigits = regexp.MustCompile(`^[0-9.]+((-[0-9.]+)+|(/[0-9]+){2,})$|^(0[0-9]+|[0-9]{4})/[0-9]{2}$|^[0-9]{2}/[0-9]{4}$`)
+	joinedDigits = lazy.Regexp(`^[0-9.]+((-[0-9.]+)+|(/[0-9]+){2,})$|^(0[0-9]+|[0-9]{4})/[0-9]{2}$|^[0-9]{2}/[0-9]{4}$`)
 )
 
 // fixUnquotedString handles text without quotes that HCL reads as arithmetic. A date stays text. Other digits with hyphens or

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Write returns a complete job as HCL, without its defaults. Parsing the result returns the same job.
@@ -166,7 +166,7 @@ func (w *writer) configValue(v any) string {
 
 func formatFloat(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) }
 
-var plainKey = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+var plainKey = lazy.Regexp(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 func mapKey(s string) string {
 	if plainKey.MatchString(s) && s != "for" && s != "null" && s != "true" && s != "false" && s != "if" {

@@ -5,9 +5,10 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // SbatchOption returns the last value of an option among the arguments of sbatch. An option without a short form repeats its long one.
@@ -61,7 +62,7 @@ func (s *Slurm) setting(short, long string) string {
 }
 
 // gpuResource matches a list of generic or trackable resources that has GPUs.
-var gpuResource = regexp.MustCompile(`(^|,)(gres[:/])?gpu([:=,]|$)`)
+var gpuResource = lazy.Regexp(`(^|,)(gres[:/])?gpu([:=,]|$)`)
 
 // gpuArgs requests the template's GPUs, unless the user has requested some. Only the last --gres counts, so it includes the user's.
 func (s *Slurm) gpuArgs() []string {

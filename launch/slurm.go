@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -75,7 +75,7 @@ exec ` + phrase.ShellJoin(words) + " -launch " + launch + "\n"
 }
 
 // slurmVersion matches the year and the month in the output of squeue --version.
-var slurmVersion = regexp.MustCompile(`(?m)^slurm\S* (\d\d\.\d\d)\b`)
+var slurmVersion = lazy.Regexp(`(?m)^slurm\S* (\d\d\.\d\d)\b`)
 
 // oomArgs returns the option that keeps a site's OOMKillStep from ending a client when one of its tasks runs out of memory. Versions before
 // 24.11 reject it.
@@ -92,7 +92,7 @@ func (s *Slurm) oomArgs(ctx context.Context) []string {
 }
 
 // jobID matches the output of sbatch --parsable. Wrappers of sites print further lines.
-var jobID = regexp.MustCompile(`(?m)^(\d+)(;.*)?$`)
+var jobID = lazy.Regexp(`(?m)^(\d+)(;.*)?$`)
 
 // Start implements Launcher.
 func (s *Slurm) Start(ctx context.Context) (string, error) {
@@ -112,8 +112,8 @@ func (s *Slurm) Start(ctx context.Context) (string, error) {
 
 // These match the reasons for which a pending job never starts, although sbatch has accepted it.
 var (
-	invalidJob       = regexp.MustCompile(`^(Invalid(Account|QOS)|DependencyNeverSatisfied)$`)
-	invalidPartition = regexp.MustCompile(`^(Partition(Time|Node)Limit|PartitionConfig|BadConstraints|MaxMemPerLimit|` +
+	invalidJob       = lazy.Regexp(`^(Invalid(Account|QOS)|DependencyNeverSatisfied)$`)
+	invalidPartition = lazy.Regexp(`^(Partition(Time|Node)Limit|PartitionConfig|BadConstraints|MaxMemPerLimit|` +
 		`(QOS|Account)NotAllowed|(QOS|Assoc)Max\w+Per(Job|Node)\w*|QOSMin\w+)$`)
 )
 

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // unsafeSbatch lists the variables that would make sbatch block, submit an array, or redirect the streams of a job. No argument undoes
@@ -55,7 +55,7 @@ const (
 )
 
 // busyController matches Slurm's messages about a controller that is overloaded, restarting or failing over.
-var busyController = regexp.MustCompile(`Socket timed out|Unable to contact slurm controller|Zero Bytes were transmitted|` +
+var busyController = lazy.Regexp(`Socket timed out|Unable to contact slurm controller|Zero Bytes were transmitted|` +
 	`Resource temporarily unavailable|temporarily unable to accept job|in standby mode`)
 
 // slurmError names the program of Slurm that has failed, and marks a failure that is likely to pass.

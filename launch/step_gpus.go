@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // gpuShares lists the variables of an allocation that has requested its GPUs otherwise than per node. srun reads them as options.
@@ -16,9 +17,9 @@ var gpuShares = []string{"SLURM_GPUS", "SLURM_GPUS_PER_TASK", "SLURM_GPUS_PER_SO
 
 var (
 	// nodeDetail matches the line of `scontrol --details show job` for nodes that have equal resources.
-	nodeDetail = regexp.MustCompile(`(?m)^\s*Nodes=(\S+) CPU_IDs=.*$`)
+	nodeDetail = lazy.Regexp(`(?m)^\s*Nodes=(\S+) CPU_IDs=.*$`)
 	// gpuIndexes matches the cards of one type in it, as in gpu:a100:3(IDX:0-1,3).
-	gpuIndexes = regexp.MustCompile(`[=,]gpu(?::[^(,]*)?\(IDX:([\d,-]+)\)`)
+	gpuIndexes = lazy.Regexp(`[=,]gpu(?::[^(,]*)?\(IDX:([\d,-]+)\)`)
 )
 
 // gpuOptions returns the options of srun that give a step all GPUs that the allocation has on a node. A step without any repeats the

@@ -2,8 +2,9 @@ package sheaf
 
 import (
 	"maps"
-	"regexp"
 	"slices"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Quota restricts and protects the work of a namespace in one region.
@@ -37,7 +38,7 @@ const (
 	maxQuotaDeviceKinds = 16
 )
 
-var quotaDeviceKind = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,62}/[A-Za-z0-9][\w.-]{0,62}$`)
+var quotaDeviceKind = lazy.Regexp(`^[A-Za-z0-9][\w.-]{0,62}/[A-Za-z0-9][\w.-]{0,62}$`)
 
 // Validate returns the first error in the quota.
 func (q Quota) Validate() error {

@@ -3,14 +3,15 @@ package httpapi
 import (
 	"context"
 	"net/http"
-	"regexp"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // The query of a URL may be a signature, which grants access to the data. Responses about jobs therefore show queries only to callers who
 // could submit such a job themselves. The text is filtered as it is written, because a URL may be in any string of a job.
 
 // urlQuery matches a URL with a query, in JSON or HCL. A backslash before a quote ends it.
-var urlQuery = regexp.MustCompile(`(?i)(https?://[^\s"'?\\]+\?)(?:[^\s"'\\]|\\u[0-9a-f]{4})+`)
+var urlQuery = lazy.Regexp(`(?i)(https?://[^\s"'?\\]+\?)(?:[^\s"'\\]|\\u[0-9a-f]{4})+`)
 
 // queryFilter is the writer of a response that needs only read-jobs. Each write has whole strings.
 type queryFilter struct {
@@ -42,7 +43,7 @@ func (f *queryFilter) Write(p []byte) (int, error) {
 	if !f.isActive {
 		return f.ResponseWriter.Write(p)
 	}
-	_, err := f.ResponseWriter.Write(urlQuery.ReplaceAll(p, []byte("${1}redacted")))
+	_, err := f.ResponseWriter.Write(urlQuery().ReplaceAll(p, []byte("${1}redacted")))
 	return len(p), err
 }
 

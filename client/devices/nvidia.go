@@ -6,13 +6,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // smiTimeout bounds one call of nvidia-smi. It takes seconds if it has to wake all cards, and hangs on a broken one.
@@ -30,12 +30,12 @@ type card struct {
 }
 
 var (
-	nvidiaNode = regexp.MustCompile(`^/dev/nvidia(\d+)$`)
-	migName    = regexp.MustCompile(`(?i)^\d+:\d+$|^mig`)
+	nvidiaNode = lazy.Regexp(`^/dev/nvidia(\d+)$`)
+	migName    = lazy.Regexp(`(?i)^\d+:\d+$|^mig`)
 	// Lines of `nvidia-smi -L`.
-	smiCard   = regexp.MustCompile(`^GPU (\d+): (.*) \(UUID: (\S+)\)`)
-	smiMIG    = regexp.MustCompile(`^\s+MIG (\S+)\s+Device\s+(\d+): \(UUID: (\S+)\)`)
-	migMemory = regexp.MustCompile(`(\d+)gb`) // the memory in a MIG profile, such as "3g.20gb"
+	smiCard   = lazy.Regexp(`^GPU (\d+): (.*) \(UUID: (\S+)\)`)
+	smiMIG    = lazy.Regexp(`^\s+MIG (\S+)\s+Device\s+(\d+): \(UUID: (\S+)\)`)
+	migMemory = lazy.Regexp(`(\d+)gb`) // the memory in a MIG profile, such as "3g.20gb"
 )
 
 // probeNVIDIA adds the models, memory and UUIDs of NVIDIA's devices, and removes cards in MIG mode and hidden ones.

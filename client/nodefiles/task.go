@@ -5,7 +5,6 @@ package nodefiles
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,11 +12,12 @@ import (
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // attachedPath matches a short option with its value, as in -f/a.awk.
-var attachedPath = regexp.MustCompile(`^(-[A-Za-z]+)(/.+)$`)
+var attachedPath = lazy.Regexp(`^(-[A-Za-z]+)(/.+)$`)
 
 // Task is an exec task on this node.
 type Task struct {

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"regexp"
 
 	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // outputOption matches an option whose value is likely a file that the program writes.
-var outputOption = regexp.MustCompile(`(?i)^(-o|-.*(log|out).*)$`)
+var outputOption = lazy.Regexp(`(?i)^(-o|-.*(log|out).*)$`)
 
 // WorkerVersion returns a value that changes with the sizes and times of the files that the command line names, unless it looks as if
 // the task writes to them. A worker serves a later run only while that value stays.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -100,10 +100,10 @@ func readVariables(dir string) (variables []string, err error) {
 }
 
 var (
-	quotedValue = regexp.MustCompile(`^("[^"]*"|'[^']*')$`)
+	quotedValue = lazy.Regexp(`^("[^"]*"|'[^']*')$`)
 	// commonExpansion matches the expansions that people expect of a shell.
-	commonExpansion = regexp.MustCompile(`^~/|\$\{?(SHEAF_|(PATH|HOME|PWD|USER|TMPDIR)\b)|\$\(`)
-	variableUse     = regexp.MustCompile(`\$\{?(\w+)`)
+	commonExpansion = lazy.Regexp(`^~/|\$\{?(SHEAF_|(PATH|HOME|PWD|USER|TMPDIR)\b)|\$\(`)
+	variableUse     = lazy.Regexp(`\$\{?(\w+)`)
 )
 
 // needsExpansion reports whether a value of a file was written for a shell. Other dollar signs may be meant, as in $ORIGIN.

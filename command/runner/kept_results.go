@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
@@ -191,7 +191,7 @@ func (s *session) mayHaveChanged(since time.Time) bool {
 }
 
 // pathOrProgram matches the words of a script that may name one.
-var pathOrProgram = regexp.MustCompile(`[\pL\pN_./+-]+`)
+var pathOrProgram = lazy.Regexp(`[\pL\pN_./+-]+`)
 
 // mayUseChanged reports whether a task has an image that may have changed since a time, or names a path or a program that has. Without a
 // trace, only their names tell. That time follows the runs, because tasks also write to the files that they name.

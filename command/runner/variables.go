@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // addVariables gives the tasks of the jobs what the style and the target add to their own variables.
@@ -111,7 +112,7 @@ func inheritedBySetup(given map[string]string) map[string]string {
 	return env
 }
 
-var shellVariable = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+var shellVariable = lazy.Regexp(`^[A-Za-z_]\w*$`)
 
 // withSetupEnv returns the setup of a task, with exports of the variables that it mentions. The exports are part of its command, so a
 // new value builds the environment again. That is why the other variables are left out.

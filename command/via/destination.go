@@ -9,12 +9,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // maxNameBytes limits the part of a mirror's name that comes from its directory.
@@ -69,7 +69,7 @@ func checkDir(dir string) error {
 	return nil
 }
 
-var unusualInName = regexp.MustCompile(`[^A-Za-z0-9_]+`)
+var unusualInName = lazy.Regexp(`[^A-Za-z0-9_]+`)
 
 // mirrorName returns the name of the mirror of a directory of this machine, given its origin.
 func mirrorName(dir string) (string, error) {

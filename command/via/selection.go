@@ -7,7 +7,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,14 +16,15 @@ import (
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 var (
 	// placeholder matches what the host or a shell replaces in a word.
-	placeholder = regexp.MustCompile(`\$?\{[^{}]*\}`)
+	placeholder = lazy.Regexp(`\$?\{[^{}]*\}`)
 	// commandWord matches a word of a script or an option's value.
-	commandWord = regexp.MustCompile(`[^\s;|&<>()'"=,]+`)
+	commandWord = lazy.Regexp(`[^\s;|&<>()'"=,]+`)
 )
 
 // selection returns the paths that the command names. Only the host interprets it, so any word may be one, with the values of any item.

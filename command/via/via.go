@@ -3,7 +3,6 @@ package via
 
 import (
 	"os"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -103,7 +103,7 @@ func (f *Flag) add(c *cobra.Command, usage string, action func(*command) error) 
 }
 
 // hintedCommand matches the commands that take the flag, but do not quote the user's line.
-var hintedCommand = regexp.MustCompile(`agent job (attach|list|logs|status|stop|wait)\b`)
+var hintedCommand = lazy.Regexp(`agent job (attach|list|logs|status|stop|wait)\b`)
 
 // addToHints makes the commands that the host suggests work on the user's machine.
 func (f *Flag) addToHints(destination string) {

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"regexp"
 
 	"github.com/sheaf-run/agent/data/decompress"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Parquet is what [BinaryFormat] returns for a Parquet file.
@@ -16,12 +16,12 @@ const Parquet = "a Parquet file"
 // column may be called PAR1.
 var binaryFormats = []struct {
 	magic       string
-	rest        *regexp.Regexp
+	rest        lazy.Pattern
 	description string
 }{
 	{"PK\x03\x04", nil, "a spreadsheet or a zip archive"},
 	{"\xd0\xcf\x11\xe0\xa1\xb1", nil, "a spreadsheet"},
-	{"PAR1", regexp.MustCompile(`^[\x00-\x08\x0e-\x1e]`), Parquet},
+	{"PAR1", lazy.Regexp(`^[\x00-\x08\x0e-\x1e]`), Parquet},
 	{"ARROW1\x00\x00", nil, "an Arrow file"},
 	{"SQLite format 3\x00", nil, "an SQLite database"},
 }

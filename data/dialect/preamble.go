@@ -2,17 +2,18 @@ package dialect
 
 import (
 	"bytes"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
-	anySeparator = regexp.MustCompile(`[,;|\t]`)
-	number       = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
-	missingValue = regexp.MustCompile(`(?i)^(|\.|-|na|n/a|nan|null|none)$`)
+	anySeparator = lazy.Regexp(`[,;|\t]`)
+	number       = lazy.Regexp(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
+	missingValue = lazy.Regexp(`(?i)^(|\.|-|na|n/a|nan|null|none)$`)
 	// emptyRow matches a blank line, and a row of empty cells.
-	emptyRow = regexp.MustCompile(`^[,;|\s]*$`)
+	emptyRow = lazy.Regexp(`^[,;|\s]*$`)
 )
 
 // Head is the beginning of a table.
@@ -105,7 +106,7 @@ func (d Dialect) split(line string) (values []string) {
 }
 
 // SplitCells splits a line at every character that may be a separator.
-func SplitCells(line string) []string { return anySeparator.Split(line, -1) }
+func SplitCells(line string) []string { return anySeparator().Split(line, -1) }
 
 // IsHeader reports whether a record has numbers, and the line before it has names and no numbers in their places.
 func IsHeader(line, record string) (named bool) {

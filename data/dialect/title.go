@@ -3,11 +3,11 @@ package dialect
 import (
 	"bytes"
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -17,7 +17,7 @@ const (
 	evenRecords = 20
 )
 
-var columnName = regexp.MustCompile(`^[\pL_#][^@:]{0,39}$`)
+var columnName = lazy.Regexp(`^[\pL_#][^@:]{0,39}$`)
 
 // IsNames reports whether a line has only what may be the names of columns. Above records without numbers, that is the only sign.
 func IsNames(line string) bool {

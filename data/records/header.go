@@ -4,24 +4,24 @@ import (
 	"context"
 	"io"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // markedFormat is a format of lines whose header lines begin with a mark.
 type markedFormat struct {
 	suffix    string
-	firstLine *regexp.Regexp // identifies a stream
+	firstLine lazy.Pattern // identifies a stream
 	mark      string
 }
 
 var headerMarks = []markedFormat{
-	{".vcf", regexp.MustCompile(`^##fileformat=VCF`), "#"},
-	{".sam", regexp.MustCompile(`^@(HD\tVN|SQ\tSN|RG\tID|PG\tID):`), "@"},
+	{".vcf", lazy.Regexp(`^##fileformat=VCF`), "#"},
+	{".sam", lazy.Regexp(`^@(HD\tVN|SQ\tSN|RG\tID|PG\tID):`), "@"},
 }
 
 // headerMark returns what the header lines of a file begin with, or "" if its format has no such lines.

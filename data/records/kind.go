@@ -5,12 +5,12 @@ import (
 	"context"
 	"io"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var kindsBySuffix = map[string]string{
@@ -22,9 +22,9 @@ var kindsBySuffix = map[string]string{
 
 // The beginnings of sequence files. The letters are those of nucleotides and proteins, in one case: prose after a quotation is no match.
 var (
-	preamble    = regexp.MustCompile(`^([ \t\r]*\n|[#;].*\n)*`) // blank lines and comments
-	fastaPrefix = regexp.MustCompile(`^>.*\n(;.*\n)*([A-Z*-]+|[ACGTUNacgtun-]+)\r?(\n|$)`)
-	fastqPrefix = regexp.MustCompile(`^@.*\n([A-Z.=acgtun]+\r?\n)*[A-Z.=acgtun]+\r?(\n\+|$)`)
+	preamble    = lazy.Regexp(`^([ \t\r]*\n|[#;].*\n)*`) // blank lines and comments
+	fastaPrefix = lazy.Regexp(`^>.*\n(;.*\n)*([A-Z*-]+|[ACGTUNacgtun-]+)\r?(\n|$)`)
+	fastqPrefix = lazy.Regexp(`^@.*\n([A-Z.=acgtun]+\r?\n)*[A-Z.=acgtun]+\r?(\n\+|$)`)
 )
 
 // KindByName returns the kind of records that a file's name implies, or "".
@@ -43,7 +43,7 @@ func DetectKind(ctx context.Context, s Source) (string, error) {
 		return err
 	})
 	prefix = bytes.TrimPrefix(prefix, []byte(byteOrderMark))
-	switch text := prefix[len(preamble.Find(prefix)):]; {
+	switch text := prefix[len(preamble().Find(prefix)):]; {
 	case fastaPrefix.Match(text):
 		return sheaf.RecordsFASTA, err
 	case fastqPrefix.Match(text):

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // readCSV reads a table with separators. The whole text decides its dialect, so it is held in memory. Each block is released
@@ -146,7 +146,7 @@ type csvReader struct {
 var placeholder = []byte{0xff}
 
 // wideSeparator matches the line "sep=§".
-var wideSeparator = regexp.MustCompile(`^sep=([^\x00-\x7f\x{FFFD}])[\r\n]`)
+var wideSeparator = lazy.Regexp(`^sep=([^\x00-\x7f\x{FFFD}])[\r\n]`)
 
 // readAll returns the text in at least one block.
 func (t *csvReader) readAll() (blocks [][]byte, err error) {
@@ -287,7 +287,7 @@ func (t *csvReader) separator() string {
 	return string(rune(t.scanner.Separator))
 }
 
-var number = regexp.MustCompile(`^[-+]?[.,]?[0-9][0-9.,]*([eE][-+]?[0-9]+)?$`)
+var number = lazy.Regexp(`^[-+]?[.,]?[0-9][0-9.,]*([eE][-+]?[0-9]+)?$`)
 
 // header sets the names of the columns. pandas and R leave the first one unnamed, and a join repeats names: such a column is
 // named by its number.

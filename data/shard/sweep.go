@@ -2,11 +2,11 @@ package shard
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Sweep enumerates the combinations of a job's parameters. The last parameter changes fastest.
@@ -97,7 +97,7 @@ func parseValues(p sheaf.Parameter) (paramValues, error) {
 }
 
 // rangePattern matches values that are meant as ranges. A path such as "../data" is none.
-var rangePattern = regexp.MustCompile(`^([+-]?[0-9][0-9.eE_]*?)?\.\.([+-]?[0-9][0-9.eE_]*)?$`)
+var rangePattern = lazy.Regexp(`^([+-]?[0-9][0-9.eE_]*?)?\.\.([+-]?[0-9][0-9.eE_]*)?$`)
 
 // parseRun reads a value: "a..b" is a range of integers, anything else a literal.
 func parseRun(name, value string) (valueRun, error) {

@@ -7,15 +7,11 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
-)
 
-func lazy(expr string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
-}
+	"github.com/sheaf-run/agent/sheaf/lazy"
+)
 
 const (
 	shellSettings = `PS\d|SHELL|MAIL|EDITOR|VISUAL|PAGER`
@@ -25,22 +21,22 @@ const (
 
 var (
 	// use matches $A and ${A}, with an index or offset; the start of arithmetic; and the other places where bash reads bare names.
-	use = lazy(`\$\{[#!]?\w+(?:\[[^\]]*\]|:[^-=?+}][^}]*)?|\$\w+|\(\(|\$\[[^\]]*|` +
+	use = lazy.Regexp(`\$\{[#!]?\w+(?:\[[^\]]*\]|:[^-=?+}][^}]*)?|\$\w+|\(\(|\$\[[^\]]*|` +
 		`\blet\s[^;&|\n]*|\w* +-(?:eq|ne|[lg][te]) +\w*`)
-	word = lazy(`\b[A-Za-z_]\w*`)
+	word = lazy.Regexp(`\b[A-Za-z_]\w*`)
 	// volatile matches the variables that differ between logins, shells or tasks, and are never compared.
-	volatile = lazy(`^(PATH|HOME|PWD|TMPDIR|CUDA_VISIBLE_DEVICES|(SLURM|SSH|SHEAF)_\w*|` + shellValues + `)$`)
+	volatile = lazy.Regexp(`^(PATH|HOME|PWD|TMPDIR|CUDA_VISIBLE_DEVICES|(SLURM|SSH|SHEAF)_\w*|` + shellValues + `)$`)
 	// session matches those of terminals, desktops and service managers. They count only if a command spells them out.
-	session = lazy(`^(` + shellSettings + `|_.*|HOST|LESS\w*|LS_?COLORS|TERMCAP|WINDOW(ID)?|XAUTHORITY|KRB5CCNAME|MOTD_SHOWN|` +
+	session = lazy.Regexp(`^(` + shellSettings + `|_.*|HOST|LESS\w*|LS_?COLORS|TERMCAP|WINDOW(ID)?|XAUTHORITY|KRB5CCNAME|MOTD_SHOWN|` +
 		`TE?MP|(COLOR)?TERM|HOSTNAME|DISPLAY|LINES|COLUMNS|TMUX(_PANE)?|STY|(PBS|LSB|XDG|DBUS)_\w*|` +
 		`INVOCATION_ID|JOURNAL_STREAM|HIST(SIZE|FILE|CONTROL)|\w+_SESSION|\w*SESSION(_?ID|_MANAGER)|` +
 		`(TERM|LC_TERMINAL|ITERM|KITTY|KONSOLE|GNOME|VTE|WEZTERM|ALACRITTY|WAYLAND|WSL|VSCODE|ZELLIJ|GPG|SUDO|SYSTEMD|DIRENV|XPC)(_\w*)?)$`)
 	// machine matches the others that each machine or installation has its own values for.
-	machine = lazy(`^(` + shellSettings + `|USER(NAME)?|LOGNAME|HOSTNAME|(COLOR)?TERM|DISPLAY|VIRTUAL_ENV|LANG|TZ|(LC|CONDA|XDG)_\w*)$`)
+	machine = lazy.Regexp(`^(` + shellSettings + `|USER(NAME)?|LOGNAME|HOSTNAME|(COLOR)?TERM|DISPLAY|VIRTUAL_ENV|LANG|TZ|(LC|CONDA|XDG)_\w*)$`)
 	// credential matches the variables that are not compared, because a rotated token must repeat no work.
-	credential = lazy(`(^|_)` + secretWords + `(_|$)|` + secretWords + `$`)
+	credential = lazy.Regexp(`(^|_)` + secretWords + `(_|$)|` + secretWords + `$`)
 	// installerCredential matches the settings of installers that stay out of an environment's identity.
-	installerCredential = lazy(`(?i)(TOKEN|SECRET|PASSW(OR)?D|PASSPHRASE|CREDENTIALS?|APIKEY|(^|_)(KEY|PASS|AUTH))(_|$)`)
+	installerCredential = lazy.Regexp(`(?i)(TOKEN|SECRET|PASSW(OR)?D|PASSPHRASE|CREDENTIALS?|APIKEY|(^|_)(KEY|PASS|AUTH))(_|$)`)
 )
 
 const secretWords = `(TOKEN|SECRET|PASSWORD|API_KEY|ACCESS_KEY)`

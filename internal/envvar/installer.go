@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // maxSettingBytes limits the files that are compared by content. Of larger ones, the size and time count.
@@ -16,18 +18,18 @@ const maxSettingBytes = 1 << 20
 
 var (
 	// connection matches the variables that tell any program how to reach a server.
-	connection = lazy(`(?i)^((http|https|all|no)_proxy|ssl_cert_(file|dir)|(requests|curl)_ca_bundle|node_extra_ca_certs)$`)
-	installer  = lazy(`(?i)^((uv|pip|conda|mamba|npm_config|cargo_registries|renv_config)_.*|` +
+	connection = lazy.Regexp(`(?i)^((http|https|all|no)_proxy|ssl_cert_(file|dir)|(requests|curl)_ca_bundle|node_extra_ca_certs)$`)
+	installer  = lazy.Regexp(`(?i)^((uv|pip|conda|mamba|npm_config|cargo_registries|renv_config)_.*|` +
 		`(conda|mamba)rc|go(no)?(proxy|sumdb)|goprivate|cc|cxx|fc|(c|cxx|cpp|f|ld|rust)flags|cmake_args|pkg_config_path)$`)
 	// private matches the exceptions: caches that namespaces would share, the agent's own environment, and credentials for publishing.
-	private = lazy(`(?i)cache|pkgs_dirs|prefix|_default_env|_shlvl|_publish_`)
+	private = lazy.Regexp(`(?i)cache|pkgs_dirs|prefix|_default_env|_shlvl|_publish_`)
 	// incidental matches the settings that choose no package, and what activating an environment sets.
-	incidental = lazy(`(?i)_(offline|timeout|retries|concurrent|proxy|cert|tls|ssl|username|keyring|progress|quiet|verbose|color|` +
+	incidental = lazy.Regexp(`(?i)_(offline|timeout|retries|concurrent|proxy|cert|tls|ssl|username|keyring|progress|quiet|verbose|color|` +
 		`downloads|link_mode|compile_bytecode|version_check|root|tool|internal|run_recursion|project_environment|` +
 		`exe$|prompt|backup|stacked|envs_)`)
-	installerPaths = lazy(`(?i)(constraint|override|exclude|requirement|find_links|config_file|(conda|mamba)rc)$`)
-	packageFile    = lazy(`\.(whl|tar\.gz|zip)$`)
-	urlCredentials = lazy(`://[^/\s]*@`)
+	installerPaths = lazy.Regexp(`(?i)(constraint|override|exclude|requirement|find_links|config_file|(conda|mamba)rc)$`)
+	packageFile    = lazy.Regexp(`\.(whl|tar\.gz|zip)$`)
+	urlCredentials = lazy.Regexp(`://[^/\s]*@`)
 )
 
 // Patterns for the configuration files of installers in a directory.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -78,11 +80,11 @@ func NamedInFile(path string, names []string) string {
 }
 
 // lookup matches how other languages than the shell read a variable: os.environ["A"], getenv("A"), $ENV{A}, process.env.A, printenv A.
-var lookup = lazy(`(?:(?i:environ|getenv|\benv)(?:\.get|\.fetch|::var)?\s*[\[({]\s*["']?|process\.env\.|\bprintenv\s+|` +
+var lookup = lazy.Regexp(`(?:(?i:environ|getenv|\benv)(?:\.get|\.fetch|::var)?\s*[\[({]\s*["']?|process\.env\.|\bprintenv\s+|` +
 	`\bget\(ENV,\s*")([A-Za-z_]\w*)`)
 
 // comment matches a line that is one in most scripts.
-var comment = lazy(`(?m)^\s*#.*`)
+var comment = lazy.Regexp(`(?m)^\s*#.*`)
 
 // Read returns the variables that a script takes from its environment. Only in a shell script does $NAME read one.
 func Read(script string, isShell bool) (names []string) {

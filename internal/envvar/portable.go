@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Setting is something in the environment that changes the results of many programs.
@@ -67,7 +69,7 @@ func describeLocale(getenv func(string) string) (locales string) {
 const sharedHashLen = 3
 
 // ofCI matches the variables of CI services, which differ in each run.
-var ofCI = lazy(`^(CI|(CI|GITHUB|GITLAB|RUNNER|ACTIONS|BUILDKITE|CIRCLE|TRAVIS|JENKINS|KUBERNETES)_\w*|` +
+var ofCI = lazy.Regexp(`^(CI|(CI|GITHUB|GITLAB|RUNNER|ACTIONS|BUILDKITE|CIRCLE|TRAVIS|JENKINS|KUBERNETES)_\w*|` +
 	`(BUILD|JOB)_(ID|NUMBER|TAG|URL|DISPLAY_\w+|BUILD\w+))$`)
 
 func isUnshared(name string) bool {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -13,6 +12,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Escape escapes control characters and invalid UTF-8, so that task output and file names cannot control the terminal.
@@ -48,7 +48,7 @@ func Count[T int | int64 | uint64](n T, noun string) string {
 	return Comma(n) + " " + noun + "s"
 }
 
-var shellSpecial = regexp.MustCompile(`[^\w./+=:,@%-]`)
+var shellSpecial = lazy.Regexp(`[^\w./+=:,@%-]`)
 
 // ShellQuote quotes a word for a shell, if necessary.
 func ShellQuote(s string) string {

@@ -3,10 +3,10 @@ package resulttable
 import (
 	"bytes"
 	"encoding/json"
-	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // maxLastLineBytes limits the last line of a partition's stdout. It fits in a cell of any spreadsheet.
@@ -41,7 +41,7 @@ func (l *LastLine) String() string {
 }
 
 // stringOrNonFinite matches JSON strings, and the numbers that Python's json module prints although JSON has none of them.
-var stringOrNonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|-?Infinity|NaN`)
+var stringOrNonFinite = lazy.Regexp(`"(?:[^"\\]|\\.)*"|-?Infinity|NaN`)
 
 // Fields returns the members of a line that is a JSON object, in their order. Strings lose their quotes, null is empty, and other
 // values stay as they were printed.

@@ -5,13 +5,13 @@ package bacalhau
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // MaxSize is the maximum size of a job file in bytes, the same as for a jobspec.
@@ -86,7 +86,7 @@ func (c *converter) noteUnused(v *yamlValue) {
 }
 
 // template matches what `bacalhau job run` fills in before it reads a file.
-var template = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
+var template = lazy.Regexp(`(?s)\{\{.*?\}\}`)
 
 // noteTemplates notes every value with a template.
 func (c *converter) noteTemplates(v *yamlValue) {
@@ -159,7 +159,7 @@ func (c *converter) jobType(v *yamlValue) {
 	}
 }
 
-var invalidNameChars = regexp.MustCompile(`[^a-zA-Z0-9._-]+`)
+var invalidNameChars = lazy.Regexp(`[^a-zA-Z0-9._-]+`)
 
 // sanitizeName returns s as a valid name, with as few changes as possible.
 func sanitizeName(s string) string {

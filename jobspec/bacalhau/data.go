@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // inputs converts the task's mounts.
@@ -128,7 +129,7 @@ func (c *converter) noteBucketSettings(p *yamlValue, bucket string) {
 	}
 }
 
-var globSpecial = regexp.MustCompile(`[*?\[\]{}\\,]`)
+var globSpecial = lazy.Regexp(`[*?\[\]{}\\,]`)
 
 func globQuote(s string) string { return globSpecial.ReplaceAllString(s, `\$0`) }
 
@@ -187,7 +188,7 @@ func (c *converter) anchor() string {
 	return "^/" + regexp.QuoteMeta(c.namePrefix) + "/?"
 }
 
-var dateParts = regexp.MustCompile(`2006|01|02|15|04|05|06`)
+var dateParts = lazy.Regexp(`2006|01|02|15|04|05|06`)
 
 // dateExpression returns an expression that matches dates in one of Go's layouts.
 func dateExpression(layout string) string {

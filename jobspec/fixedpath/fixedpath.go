@@ -4,13 +4,13 @@ package fixedpath
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Obstacle returns why a node without mounts cannot run the job's task, or "".
@@ -54,8 +54,8 @@ func Obstacle(job *sheaf.Job) string {
 
 var (
 	// continued matches the end of a text that a path would continue: a name, a variable, a glob, or something in quotes.
-	continued = regexp.MustCompile(`([\w.\-/})*~]|[^\x00-\x7f]|[\w})/]["'])$`)
-	nameStart = regexp.MustCompile(`^([\w.\-]|[^\x00-\x7f])`)
+	continued = lazy.Regexp(`([\w.\-/})*~]|[^\x00-\x7f]|[\w})/]["'])$`)
+	nameStart = lazy.Regexp(`^([\w.\-]|[^\x00-\x7f])`)
 )
 
 // namesPath reports whether text contains path on its own, and not as a part of another path.

@@ -2,11 +2,12 @@ package shellscript
 
 import (
 	"os"
-	"regexp"
 	"slices"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
-var functionName = regexp.MustCompile(`\w[\w.:-]*`)
+var functionName = lazy.Regexp(`\w[\w.:-]*`)
 
 // ExportedFunctions returns the variables with this process's exported functions of bash that texts name, directly or not.
 func ExportedFunctions(texts []string) map[string]string {

@@ -1,11 +1,12 @@
 package shellscript
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // A stored script never changes, because reuse compares it. What helps it to start, and to say where it stopped, is added on the node.
@@ -19,8 +20,8 @@ const (
 )
 
 var (
-	report    = regexp.MustCompile(`sheaf-shell: line (\d+): the script stops here\n?`)
-	shellsOwn = regexp.MustCompile(`(?m)^sheaf-shell: (-c: )?line \d+: .*\n?\z`)
+	report    = lazy.Regexp(`sheaf-shell: line (\d+): the script stops here\n?`)
+	shellsOwn = lazy.Regexp(`(?m)^sheaf-shell: (-c: )?line \d+: .*\n?\z`)
 )
 
 // Launch is the script of a jobspec's shell, as a node starts it.

@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"iter"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
-var option = regexp.MustCompile(`^\s*-[-A-Za-z]`)
+var option = lazy.Regexp(`^\s*-[-A-Za-z]`)
 
 // OptionArguments returns the range of a command's arguments in which a program may expect options. A script can split its own.
 func OptionArguments(args []string) (first, end int) {

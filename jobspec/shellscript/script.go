@@ -5,7 +5,6 @@ package shellscript
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // While a script is parsed, its placeholders are markers: a number between two Unicode noncharacters. To the parser they are
@@ -22,7 +22,7 @@ const (
 	markerEnd   = "\uFDD1"
 )
 
-var markerPattern = regexp.MustCompile(markerStart + `([0-9]+)` + markerEnd)
+var markerPattern = lazy.Regexp(markerStart + `([0-9]+)` + markerEnd)
 
 func marker(n int) string { return markerStart + strconv.Itoa(n) + markerEnd }
 

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"io"
 	"path"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
@@ -17,10 +18,10 @@ var (
 	// otherShells run the argument after -c as a script that this package cannot rewrite.
 	otherShells = []string{"fish", "csh", "tcsh", "su", "runuser", "flock"}
 	// textTools never run their arguments, as in: grep bash -c FILE.
-	textTools = regexp.MustCompile(`^(echo|printf|[a-z]*grep|rg|ag|ack)$`)
+	textTools = lazy.Regexp(`^(echo|printf|[a-z]*grep|rg|ag|ack)$`)
 	// argumentAdders give the command in their arguments further arguments.
 	argumentAdders = []string{"xargs", "parallel", "find"}
-	shellOption    = regexp.MustCompile(`^[-+][-a-zA-Z]*$`)
+	shellOption    = lazy.Regexp(`^[-+][-a-zA-Z]*$`)
 )
 
 // Call is a shell with a script among the arguments of a command.
@@ -136,8 +137,8 @@ func TakesArgument(script string) bool {
 }
 
 var (
-	unquotedEscape = regexp.MustCompile(`(?s)\\(.)`)
-	quotedEscape   = regexp.MustCompile("\\\\([$`\"\\\\])")
+	unquotedEscape = lazy.Regexp(`(?s)\\(.)`)
+	quotedEscape   = lazy.Regexp("\\\\([$`\"\\\\])")
 )
 
 // constant returns the value of a word without expansions.

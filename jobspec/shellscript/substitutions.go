@@ -3,11 +3,12 @@ package shellscript
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // A shell ignores the failure of a command in $(…), <(…) or >(…). An ERR trap would also fire for commands that the script has handled,
@@ -74,7 +75,7 @@ func (c *checker) check(body string) string {
 	return checked.String() + body[from:]
 }
 
-var statusVariable = regexp.MustCompile(`\$\{?\?|PIPESTATUS`)
+var statusVariable = lazy.Regexp(`\$\{?\?|PIPESTATUS`)
 
 // list visits statements. isInside means that they are in a substitution, and isObserved that the shell acts on the status of the last.
 func (c *checker) list(stmts []*syntax.Stmt, isInside, isObserved bool) {

@@ -1,14 +1,15 @@
 package shellscript
 
 import (
-	"regexp"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // jobReference matches a run-time reference of a job, such as ${item.path}, which a shell would reject.
-var jobReference = regexp.MustCompile(`\$\{\w+\.[^}]*\}`)
+var jobReference = lazy.Regexp(`\$\{\w+\.[^}]*\}`)
 
 // Targets returns the source of the words that a script redirects output to or gives to tee, one to a line. A ">" in quotes, comments or
 // here-documents is no redirection, and text that is no script has none.

@@ -3,13 +3,13 @@ package shellscript
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const assignFirst = `assign it to a variable first, as in f={}; and write "$f" there`
@@ -188,9 +188,9 @@ func (v *visitor) escaped(offset int) bool {
 }
 
 var (
-	rangeBefore = regexp.MustCompile(`\{[^\s{}]+\.\.$`)
-	rangeAfter  = regexp.MustCompile(`^\.\.[^\s{}/]+\}`)
-	openName    = regexp.MustCompile(`\$\w*(\\\n)*$`)
+	rangeBefore = lazy.Regexp(`\{[^\s{}]+\.\.$`)
+	rangeAfter  = lazy.Regexp(`^\.\.[^\s{}/]+\}`)
+	openName    = lazy.Regexp(`\$\w*(\\\n)*$`)
 )
 
 // replace replaces a marker that is not within single quotes.
@@ -318,7 +318,7 @@ func (v *visitor) arguments(words []*syntax.Word, in scope) {
 // unknownWord stands for a word with expansions.
 const unknownWord = "\x00"
 
-var shellVariable = regexp.MustCompile(`^"?\$\{?(SHELL|BASH)\}?"?$`)
+var shellVariable = lazy.Regexp(`^"?\$\{?(SHELL|BASH)\}?"?$`)
 
 // constants returns the values of words.
 func (v *visitor) constants(words []*syntax.Word) []string {
@@ -478,7 +478,7 @@ func (v *visitor) checkStdin(s *syntax.Stmt) {
 	}
 }
 
-var plainDelimiter = regexp.MustCompile(`^\w[\w.-]*$`)
+var plainDelimiter = lazy.Regexp(`^\w[\w.-]*$`)
 
 func (v *visitor) redirect(r *syntax.Redirect, in scope) {
 	if r.Op != syntax.Hdoc && r.Op != syntax.DashHdoc {

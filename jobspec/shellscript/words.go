@@ -1,21 +1,22 @@
 package shellscript
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Reading is a way to split a text at the characters that end a path, in a shell or in the option of a program.
-type Reading struct{ word *regexp.Regexp }
+type Reading struct{ word lazy.Pattern }
 
 // Readings serve texts in any language. The first keeps quoted text and escapes together; the second splits those too, and lists such
 // as a:b. The stored state of -resume depends on them.
 var Readings = []Reading{
-	{regexp.MustCompile(`>|"[^"]*"|'[^']*'|(?:\\.|[^\s;|&()<>'"=` + "`" + `])+`)},
-	{regexp.MustCompile(`>|[^\s;|&()<>'"=:,@` + "`" + `]+`)},
+	{lazy.Regexp(`>|"[^"]*"|'[^']*'|(?:\\.|[^\s;|&()<>'"=` + "`" + `])+`)},
+	{lazy.Regexp(`>|[^\s;|&()<>'"=:,@` + "`" + `]+`)},
 }
 
-var escapedCharacter = regexp.MustCompile(`\\(.)`)
+var escapedCharacter = lazy.Regexp(`\\(.)`)
 
 // Words returns the words of a text. ">" is one too.
 func (r Reading) Words(text string) []string { return r.word.FindAllString(text, -1) }

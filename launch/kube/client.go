@@ -10,9 +10,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -174,4 +175,4 @@ func (c *client) lastWarning(ctx context.Context, name string, selectors ...stri
 }
 
 // refusedPod is how a Job's event about a refused pod begins. The pod has a new name each time.
-var refusedPod = regexp.MustCompile(`^Error creating: (pods "[^"]*" is forbidden: )?`)
+var refusedPod = lazy.Regexp(`^Error creating: (pods "[^"]*" is forbidden: )?`)

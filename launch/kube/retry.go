@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -50,7 +50,7 @@ func isRejection(err error) bool {
 }
 
 // busyRegistry matches a status of 429 or 5xx, or a broken connection, in the error of a pull. A pod's status has only that text.
-var busyRegistry = regexp.MustCompile(`(?i)too ?many ?requests|(status ?code|status|response)[:= ]+(429|5\d\d)\b|: (429|5\d\d) [a-z]|` +
+var busyRegistry = lazy.Regexp(`(?i)too ?many ?requests|(status ?code|status|response)[:= ]+(429|5\d\d)\b|: (429|5\d\d) [a-z]|` +
 	`QPS exceeded|RegistryUnavailable|i/o timeout|handshake timeout|connection reset|unexpected EOF`)
 
 // waitsForRegistry reports whether a pod's obstacle is a registry that is only busy. Kubernetes repeats the pull by itself.

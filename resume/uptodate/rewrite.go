@@ -1,7 +1,6 @@
 package uptodate
 
 import (
-	"regexp"
 	"slices"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/resume/untraced"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
@@ -164,7 +164,7 @@ func (w *rewrite) keepUnlisted(s *journal.TaskRecord, t *deps.Trace) {
 }
 
 // pieceNumber matches what may be the number in the name of a piece. The name of its file may have such digits too.
-var pieceNumber = regexp.MustCompile(`\.\d{6}`)
+var pieceNumber = lazy.Regexp(`\.\d{6}`)
 
 // isCutAnew reports whether a piece that the list lacks is of a file that has other pieces there. In a plain run, a piece that has merely
 // changed is repeated like any item.

@@ -4,16 +4,16 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"regexp"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // uploadURL finds the uploads in a standing job, including those that are defaults of parameters.
-var uploadURL = regexp.MustCompile(`upload://[\w.-]+/[0-9a-f]{64}`)
+var uploadURL = lazy.Regexp(`upload://[\w.-]+/[0-9a-f]{64}`)
 
 // StandingUploads returns the URLs of the uploads in an encoded standing job.
 func StandingUploads(jobJSON []byte) []string { return uploadURL.FindAllString(string(jobJSON), -1) }

@@ -2,16 +2,17 @@ package glob
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // In the normal form of a glob, a class has only characters and ranges, and escapes all that is special elsewhere. All braces have
 // alternatives. So later steps only need to skip what follows a backslash.
 
 // rangeBraces matches what a shell counts through.
-var rangeBraces = regexp.MustCompile(`^\{(-?\d+\.\.-?\d+|[a-zA-Z]\.\.[a-zA-Z])(\.\.-?\d+)?\}$`)
+var rangeBraces = lazy.Regexp(`^\{(-?\d+\.\.-?\d+|[a-zA-Z]\.\.[a-zA-Z])(\.\.-?\d+)?\}$`)
 
 // namedClasses spells out the classes of POSIX, for ASCII.
 var namedClasses = map[string]string{

@@ -1,12 +1,13 @@
 package schemes
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // cidInPath matches a path from its first name that looks like a CID of version 0, or of version 1 in the usual base 32.
-var cidInPath = regexp.MustCompile(`(?:^|/)((?:Qm[1-9A-HJ-NP-Za-km-z]{44}|baf[a-z2-7]{56,})(?:/.*)?)$`)
+var cidInPath = lazy.Regexp(`(?:^|/)((?:Qm[1-9A-HJ-NP-Za-km-z]{44}|baf[a-z2-7]{56,})(?:/.*)?)$`)
 
 // CIDHint returns the remedy for a missing path that may be a CID without its scheme, or else "".
 func CIDHint(path string) string {

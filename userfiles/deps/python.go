@@ -3,9 +3,9 @@ package deps
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"strings"
 
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
@@ -13,7 +13,7 @@ import (
 // The user's own code does.
 
 // extensionGlob matches a glob for an extension, as in glob("*.tsv").
-var extensionGlob = regexp.MustCompile(`\*(\.\w+)+`)
+var extensionGlob = lazy.Regexp(`\*(\.\w+)+`)
 
 // wish is a kind of file that Python code asks for: a module, or an extension.
 type wish struct {

@@ -4,12 +4,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
 
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/sheaf/subpath"
 	"github.com/sheaf-run/agent/sheaf/toolpath"
 	"github.com/sheaf-run/agent/sheaf/workdir"
@@ -20,7 +20,7 @@ const sharedMemory = "/dev/shm"
 var temporaryDirs = []string{"/tmp", "/var/tmp", sharedMemory}
 
 // pythonPackages matches the directories of installed packages, and of the standard library that has them.
-var pythonPackages = regexp.MustCompile(`(^|/)(site-packages|dist-packages|lib(64)?/python3\.\d+t?)(/|$)`)
+var pythonPackages = lazy.Regexp(`(^|/)(site-packages|dist-packages|lib(64)?/python3\.\d+t?)(/|$)`)
 
 // Scope decides which paths count. Its paths are absolute and have no links.
 type Scope struct {

@@ -6,20 +6,21 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // maxKeyBytes is the size of the largest file that is checked for a private key.
 const maxKeyBytes = 16 << 10
 
 var (
-	secretName = regexp.MustCompile(`^(\.env\..*|.*\.(env|p12|pfx|ppk)|\.(envrc|ssh|gnupg|aws|netrc|pgpass|git-credentials)|` +
+	secretName = lazy.Regexp(`^(\.env\..*|.*\.(env|p12|pfx|ppk)|\.(envrc|ssh|gnupg|aws|netrc|pgpass|git-credentials)|` +
 		`(credentials|secrets|token)\.(json|ya?ml|toml))$`)
-	sampleName = regexp.MustCompile(`example|sample|template`)
-	privateKey = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]*PRIVATE KEY( BLOCK)?-----(\s|\\n)`)
+	sampleName = lazy.Regexp(`example|sample|template`)
+	privateKey = lazy.Regexp(`-----BEGIN [A-Z0-9 ]*PRIVATE KEY( BLOCK)?-----(\s|\\n)`)
 )
 
 // IsSecret reports whether a file or directory has variables or private keys.

@@ -4,15 +4,15 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // resolvesLinks matches the ways in which a script finds its real file.
-var resolvesLinks = regexp.MustCompile(`(?i)resolve|real_?(path|bin)|readlink|normalizePath|abs_path|__dir(name|__)`)
+var resolvesLinks = lazy.Regexp(`(?i)resolve|real_?(path|bin)|readlink|normalizePath|abs_path|__dir(name|__)`)
 
 // linkedScript is a script of a job that is a symbolic link, or that lies beside the real file of one. Python looks for modules beside the
 // real file, and scripts may look for their data there, but the task gets a copy.

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,13 +16,14 @@ import (
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
 	// ownDirectory matches the expansions that yield the working directory or that of the script.
-	ownDirectory = regexp.MustCompile(`\b(PWD|pwd|dirname|BASH_SOURCE)\b|^\$\{0%`)
+	ownDirectory = lazy.Regexp(`\b(PWD|pwd|dirname|BASH_SOURCE)\b|^\$\{0%`)
 	globEscaper  = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, "{", `\{`)
-	globStars    = regexp.MustCompile(`\*+`)
+	globStars    = lazy.Regexp(`\*+`)
 )
 
 // errCannotAttach ends the walk of a glob whose matches cannot all be sent.

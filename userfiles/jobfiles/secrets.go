@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // IsStoredSecret reports whether a file has the value of a secret: it is the file of -secret, or has the name of a secret of the jobs.
@@ -39,7 +40,7 @@ func (d *Dir) EnclosingSecret(name string) string {
 }
 
 // comments matches those of shells, Python, R and the C family, and Python's docstrings.
-var comments = regexp.MustCompile(`(?m)(^|[\s;])(#|//).*$|(?s:^\s*""".*?"""|^\s*'''.*?'''|^\s*/\*.*?\*/)`)
+var comments = lazy.Regexp(`(?m)(^|[\s;])(#|//).*$|(?s:^\s*""".*?"""|^\s*'''.*?'''|^\s*/\*.*?\*/)`)
 
 // isNamedInCode reports whether a script or an argument of the task names a file outside a comment.
 func (s *scriptSearch) isNamedInCode(name string) bool {

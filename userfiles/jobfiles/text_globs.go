@@ -5,11 +5,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
 
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
@@ -23,29 +23,29 @@ const (
 )
 
 var (
-	quotedString = regexp.MustCompile(stringPattern)
+	quotedString = lazy.Regexp(stringPattern)
 	// stringChain has the groups: the start of an index, the strings, and the end of a key. callChain matches only in calls, and so
 	// finds the code that is embedded in a shell script.
-	stringChain = regexp.MustCompile(`(\w\[)?(` + chainPattern + `)(:)?`)
-	callChain   = regexp.MustCompile(`\(f?()(` + chainPattern + `)()`)
+	stringChain = lazy.Regexp(`(\w\[)?(` + chainPattern + `)(:)?`)
+	callChain   = lazy.Regexp(`\(f?()(` + chainPattern + `)()`)
 	// settingValue matches an unquoted value in YAML, INI and the like, or a line of a list.
-	settingValue = regexp.MustCompile(`(?m)(?:^[ \t-]*|[:=][ \t]*)([^\s:=#'"]+)[ \t\r]*(?:#.*)?$`)
-	createdDir   = regexp.MustCompile(`(?:mkdir|makedirs|dir[._]create)\(["']([^"'\n]+)["'][,)]|["']([^"'\n]+)["']\)\.mkdir\(`)
-	comment      = regexp.MustCompile(`(?m)(?:^|\s)(?:#|//|--) (.*)`)
-	commentWord  = regexp.MustCompile(stringPattern + `|[^\s,]+`)
+	settingValue = lazy.Regexp(`(?m)(?:^[ \t-]*|[:=][ \t]*)([^\s:=#'"]+)[ \t\r]*(?:#.*)?$`)
+	createdDir   = lazy.Regexp(`(?:mkdir|makedirs|dir[._]create)\(["']([^"'\n]+)["'][,)]|["']([^"'\n]+)["']\)\.mkdir\(`)
+	comment      = lazy.Regexp(`(?m)(?:^|\s)(?:#|//|--) (.*)`)
+	commentWord  = lazy.Regexp(stringPattern + `|[^\s,]+`)
 	// proseName matches documentation, which names files that no task reads.
-	proseName = regexp.MustCompile(`(?i)^(readme|changelog|license)|\.(md|rst)$`)
+	proseName = lazy.Regexp(`(?i)^(readme|changelog|license)|\.(md|rst)$`)
 )
 
 // startupFiles are the files that programs load from their working directory, by a pattern for their use.
 var startupFiles = []struct {
-	use  *regexp.Regexp
+	use  lazy.Pattern
 	name string
 }{
-	{regexp.MustCompile(`\bRscript\b|(^|[\s/])R +(-[-a-z]|CMD|<)`), ".Rprofile"},
-	{regexp.MustCompile(`\b(matplotlib|seaborn)\b`), "matplotlibrc"},
-	{regexp.MustCompile(`\boctave\b`), ".octaverc"},
-	{regexp.MustCompile(`\blatexmk\b`), ".latexmkrc"},
+	{lazy.Regexp(`\bRscript\b|(^|[\s/])R +(-[-a-z]|CMD|<)`), ".Rprofile"},
+	{lazy.Regexp(`\b(matplotlib|seaborn)\b`), "matplotlibrc"},
+	{lazy.Regexp(`\boctave\b`), ".octaverc"},
+	{lazy.Regexp(`\blatexmk\b`), ".latexmkrc"},
 }
 
 // mayNameFiles reports whether a file that is no script is searched for paths.
@@ -54,7 +54,7 @@ func mayNameFiles(name string, data []byte) bool {
 }
 
 // stringGlobs returns the strings of a text in dir as globs below root. It joins a chain of strings for as long as such files exist.
-func stringGlobs(root, dir, text string, chain *regexp.Regexp) (globs []string) {
+func stringGlobs(root, dir, text string, chain lazy.Pattern) (globs []string) {
 	for _, m := range chain.FindAllStringSubmatch(strings.ReplaceAll(text, `\"`, `"`), -1) {
 		if m[1] != "" || m[3] != "" { // a key of a map
 			continue
@@ -173,7 +173,7 @@ func (r *references) addText(dir, text string) {
 	r.addCode(dir, text, stringChain)
 }
 
-func (r *references) addCode(dir, text string, chain *regexp.Regexp) {
+func (r *references) addCode(dir, text string, chain lazy.Pattern) {
 	r.guesses = append(r.guesses, stringGlobs(r.root, dir, text, chain)...)
 	for _, m := range createdDir.FindAllStringSubmatch(text, -1) {
 		r.createdByCode = append(r.createdByCode, path.Clean(m[1]+m[2]))

@@ -2,8 +2,9 @@ package scriptscan
 
 import (
 	"path"
-	"regexp"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // maxPackageDepth bounds the packages above a module, since the length of their paths is quadratic in it.
@@ -13,12 +14,12 @@ const maxPackageDepth = 32
 const importPattern = `(?:from\b\s*([\w.]+)\s*)?\bimport\b\s*(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`
 
 var (
-	importMention = regexp.MustCompile(`\b` + importPattern)
-	moduleName    = regexp.MustCompile(`[\w.]+`)
+	importMention = lazy.Regexp(`\b` + importPattern)
+	moduleName    = lazy.Regexp(`[\w.]+`)
 	// dynamicImport matches import_module("a.b") and __import__("a").
-	dynamicImport = regexp.MustCompile(`(?:import_module|__import__)\(\s*["']([\w.]+)["']`)
+	dynamicImport = lazy.Regexp(`(?:import_module|__import__)\(\s*["']([\w.]+)["']`)
 	// exportList matches the names in __all__, which "from a import *" imports from the directory of package a.
-	exportList = regexp.MustCompile(`__all__\s*\+?=\s*[\[(]((?:[^\])#]|#.*)*)`)
+	exportList = lazy.Regexp(`__all__\s*\+?=\s*[\[(]((?:[^\])#]|#.*)*)`)
 	// logicalLines removes what Python ignores: a byte order mark, and line ends after a backslash.
 	logicalLines = strings.NewReplacer("\ufeff", "", "\\\n", " ", "\\\r\n", " ")
 )

@@ -2,27 +2,27 @@ package scriptscan
 
 import (
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
-	shellProgram = regexp.MustCompile(`^(a|ba|da|z|k|mk|c|tc|fi)?sh$`)
+	shellProgram = lazy.Regexp(`^(a|ba|da|z|k|mk|c|tc|fi)?sh$`)
 	// interpreters are the other programs that take code as an argument, after an option. Without one, it is the first operand.
-	interpreters = []struct{ program, option *regexp.Regexp }{
-		{regexp.MustCompile(`^(su|runuser|flock|script)$`), regexp.MustCompile(`^(-[a-z]*c|--command)$`)},
-		{regexp.MustCompile(`^(python|pypy)[0-9.]*$`), regexp.MustCompile(`^-\w*c$`)},
-		{regexp.MustCompile(`^(perl|ruby|Rscript|R|julia|lua)[0-9.]*$`), regexp.MustCompile(`^(-([^-MI].*)?[eE]|--eval)$`)},
-		{regexp.MustCompile(`^node[0-9.]*$`), regexp.MustCompile(`^(-[a-z]*[ep]|--eval)$`)},
-		{regexp.MustCompile(`^php[0-9.]*$`), regexp.MustCompile(`^-[a-z]*r$`)},
-		{regexp.MustCompile(`^([gmn]?awk|(go)?jq)[0-9.]*$`), nil},
+	interpreters = []struct{ program, option lazy.Pattern }{
+		{lazy.Regexp(`^(su|runuser|flock|script)$`), lazy.Regexp(`^(-[a-z]*c|--command)$`)},
+		{lazy.Regexp(`^(python|pypy)[0-9.]*$`), lazy.Regexp(`^-\w*c$`)},
+		{lazy.Regexp(`^(perl|ruby|Rscript|R|julia|lua)[0-9.]*$`), lazy.Regexp(`^(-([^-MI].*)?[eE]|--eval)$`)},
+		{lazy.Regexp(`^node[0-9.]*$`), lazy.Regexp(`^(-[a-z]*[ep]|--eval)$`)},
+		{lazy.Regexp(`^php[0-9.]*$`), lazy.Regexp(`^-[a-z]*r$`)},
+		{lazy.Regexp(`^([gmn]?awk|(go)?jq)[0-9.]*$`), nil},
 	}
 	// optionValues counts the arguments after the options of awk and jq.
 	optionValues = map[string]int{"-F": 1, "-v": 1, "-L": 1, "--indent": 1, "--arg": 2, "--argjson": 2, "--slurpfile": 2, "--rawfile": 2}
 	// programFile matches the options with which those read their program from a file.
-	programFile = regexp.MustCompile(`^(-[a-z]*f$|-f|--(from-)?file)`)
+	programFile = lazy.Regexp(`^(-[a-z]*f$|-f|--(from-)?file)`)
 )
 
 // Inline is an argument that a program runs as code.
@@ -55,7 +55,7 @@ func FindInline(argv []string) (found []Inline) {
 }
 
 // codeIndex returns the index of the code in the arguments of one of interpreters, or -1.
-func codeIndex(args []string, option *regexp.Regexp) (index int, afterOperand bool) {
+func codeIndex(args []string, option lazy.Pattern) (index int, afterOperand bool) {
 	afterOption := false
 	for i := 0; i < len(args); i++ {
 		switch arg := args[i]; {

@@ -5,9 +5,10 @@ package scriptscan
 import (
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // maxTextBytes is the size of the largest file that ReadText reads. Larger ones are data or generated code.
@@ -17,7 +18,7 @@ var (
 	shellExts = []string{".bash", ".ksh", ".sh", ".zsh"}
 	codeExts  = append([]string{".awk", ".cjs", ".go", ".groovy", ".jar", ".java", ".jl", ".jq", ".js", ".lua", ".m", ".mjs", ".mk", ".php",
 		".pl", ".pm", ".py", ".pyx", ".pyz", ".r", ".rb", ".rmd", ".scala", ".sed", ".so", ".sql", ".tcl", ".ts"}, shellExts...)
-	shellShebang = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
+	shellShebang = lazy.Regexp(`^#!.*\b(ba|da|k|z)?sh\b`)
 )
 
 func ext(name string) string { return strings.ToLower(path.Ext(name)) }

@@ -2,20 +2,21 @@ package scriptscan
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
 	// pathWord matches what may be a file's name in a script: a word, or a quoted string with spaces.
-	pathWord = regexp.MustCompile(`[^\s;|&()<>'"=:,{}\x60]+|"[^"\n]* [^"\n]*"|'[^'\n]* [^'\n]*'`)
+	pathWord = lazy.Regexp(`[^\s;|&()<>'"=:,{}\x60]+|"[^"\n]* [^"\n]*"|'[^'\n]* [^'\n]*'`)
 	// pathSuffix matches a path after an expansion, as in $(dirname "$0")/a.sh and $PWD/a.sh.
-	pathSuffix = regexp.MustCompile(`(?:[)}\x60]|\$\w+)"?/([^\s;|&()<>'"=:,{}\x60]+)`)
+	pathSuffix = lazy.Regexp(`(?:[)}\x60]|\$\w+)"?/([^\s;|&()<>'"=:,{}\x60]+)`)
 	// shortOptions matches the letters that a path may be attached to, as in -fa.awk.
-	shortOptions = regexp.MustCompile(`^-[A-Za-z]{1,8}`)
+	shortOptions = lazy.Regexp(`^-[A-Za-z]{1,8}`)
 	// moduleOption matches the module that Python runs.
-	moduleOption = regexp.MustCompile(`(?:^|\s)-m\s+([\w.]+)`)
+	moduleOption = lazy.Regexp(`(?:^|\s)-m\s+([\w.]+)`)
 )
 
 var unquote = strings.NewReplacer(`"`, " ", "'", " ")

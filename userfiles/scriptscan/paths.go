@@ -1,13 +1,14 @@
 package scriptscan
 
 import (
-	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // field matches what a program fills into a string: a variable, or a field of a format.
-var field = regexp.MustCompile(`\$?\{[^{}]*\}|\$\{?\w*|%\d*[sd]`)
+var field = lazy.Regexp(`\$?\{[^{}]*\}|\$\{?\w*|%\d*[sd]`)
 
 // FieldsToGlob replaces the parts of a path that a program computes, as in data/%d.csv and data/$name, with *.
 func FieldsToGlob(path string) string { return field.ReplaceAllString(path, "*") }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/sheaf/schemes"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 )
@@ -201,7 +201,7 @@ func HasOnlyResult(dir string) bool {
 }
 
 // urlPrefix matches the beginning of a URL. A single letter is a drive of Windows.
-var urlPrefix = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]+://`)
+var urlPrefix = lazy.Regexp(`^[a-zA-Z][a-zA-Z0-9+.-]+://`)
 
 // IsURL reports whether a value of -o is a URL.
 func IsURL(dir string) bool { return urlPrefix.MatchString(dir) }

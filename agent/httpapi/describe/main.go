@@ -16,10 +16,11 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 type description struct {
@@ -103,9 +104,9 @@ func (s source) addConstants(prefix string, spec *ast.ValueSpec) {
 }
 
 var (
-	identifier = regexp.MustCompile(`\[?\b(?:nil|(?:sheaf\.)?[A-Z]\w*(?:\.[A-Z]\w*)?)\b]?`)
-	valueList  = regexp.MustCompile(`^("[^" ]*"(?:, "[^" ]*")* or "[^" ]*")(?:$|[;:])`)
-	quoted     = regexp.MustCompile(`"([^"]*)"`)
+	identifier = lazy.Regexp(`\[?\b(?:nil|(?:sheaf\.)?[A-Z]\w*(?:\.[A-Z]\w*)?)\b]?`)
+	valueList  = lazy.Regexp(`^("[^" ]*"(?:, "[^" ]*")* or "[^" ]*")(?:$|[;:])`)
+	quoted     = lazy.Regexp(`"([^"]*)"`)
 )
 
 // describe adds a type that has constants or JSON fields, and those fields.

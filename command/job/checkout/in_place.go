@@ -8,11 +8,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/checkout"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 )
 
 // hiddenOutDir matches a value up to the end of a partition's hidden directory; see package outdir.
-var hiddenOutDir = regexp.MustCompile(`(?s)^.*\.sheaf-out-\d+/(up/(?:[^/]+/){0,2}\d+-sheaf-task|\d+)`)
+var hiddenOutDir = lazy.Regexp(`(?s)^.*\.sheaf-out-\d+/(up/(?:[^/]+/){0,2}\d+-sheaf-task|\d+)`)
 
 // prepareInPlace completes the checkout of a task that ran in the user's directory. The node has not staged its files, so they are read
 // here, with the user's permissions.
@@ -63,7 +63,7 @@ func prepareInPlace(root *os.Root, m *checkout.Manifest) (err error) {
 func redirectOut(root *os.Root, m *checkout.Manifest) error {
 	var hidden []byte
 	for _, value := range slices.Concat(m.Values, m.Config.Args) {
-		hidden = bytes.Clone(hiddenOutDir.Find(value))
+		hidden = bytes.Clone(hiddenOutDir().Find(value))
 		if hidden != nil {
 			break
 		}

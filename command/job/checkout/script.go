@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // script is a POSIX shell script. In it, $dir is the checkout, and $root is the prefix of the task's paths.
@@ -70,7 +70,7 @@ func words(values ...[]byte) (list []string) {
 	return list
 }
 
-var shellName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+var shellName = lazy.Regexp(`^[A-Za-z_]\w*$`)
 
 // variables returns the task's variables, each after a flag. Secrets come from the environment of the script.
 func (s *script) variables(flag string) (lines []string) {

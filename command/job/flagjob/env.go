@@ -4,7 +4,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
@@ -39,7 +39,7 @@ func NewScript(name, text string) Script {
 	return Script{text, scriptscan.IsShell(name, text)}
 }
 
-var pathWord = regexp.MustCompile(`[^\s;|&<>()'"=,]+`)
+var pathWord = lazy.Regexp(`[^\s;|&<>()'"=,]+`)
 
 // CommandScripts returns a command, the exported functions that it calls, and the scripts below the working directory that it names,
 // with those that they include.
@@ -60,7 +60,7 @@ func CommandScripts(args []string) []Script {
 	return scripts
 }
 
-var sourced = regexp.MustCompile(`(?m)^\s*(?:\.|source)\s+["']?([^\s;|&"']+)`)
+var sourced = lazy.Regexp(`(?m)^\s*(?:\.|source)\s+["']?([^\s;|&"']+)`)
 
 // includes returns the files that a script may source or import. The variables of those that it merely mentions may not matter.
 func includes(name string, script Script) (names []string) {

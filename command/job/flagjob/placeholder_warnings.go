@@ -2,22 +2,22 @@ package flagjob
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
 	// unfilled matches a name that is a whole argument, and a column with a modifier, which only a single column can have.
-	unfilled = regexp.MustCompile(`^\{[\pL_][\pL\pN_-]*\}$|\{[\pL\pN_]+(/|//|\.|/\.)\}`)
+	unfilled = lazy.Regexp(`^\{[\pL_][\pL\pN_-]*\}$|\{[\pL\pN_]+(/|//|\.|/\.)\}`)
 	// repetition matches what a regular expression would take for a count.
-	repetition = regexp.MustCompile(`(?:[\])]|\\[A-Za-z.])\{([1-9][0-9]*)\}`)
+	repetition = lazy.Regexp(`(?:[\])]|\\[A-Za-z.])\{([1-9][0-9]*)\}`)
 	// readsPiece matches a command that finds its piece without a placeholder.
-	readsPiece = regexp.MustCompile(`\$\{?0|SHEAF_(ITEM|INPUT|SHARD)`)
+	readsPiece = lazy.Regexp(`\$\{?0|SHEAF_(ITEM|INPUT|SHARD)`)
 )
 
 // warnings reports the braces with which a run would succeed, but give its program the wrong text.

@@ -3,7 +3,6 @@ package flagjob
 import (
 	"fmt"
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,12 +12,13 @@ import (
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/jobfiles"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // plainWord matches values that no shell splits, expands or runs.
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_.,:/+=@%-]+$`)
+var plainWord = lazy.Regexp(`^[A-Za-z0-9_.,:/+=@%-]+$`)
 
 // mayBeCode reports whether a reference can have a value that changes the script around it. params has the values of -param.
 func mayBeCode(job *sheaf.Job, ref string, params map[string]string) bool {
@@ -47,7 +47,7 @@ func mayBeCode(job *sheaf.Job, ref string, params map[string]string) bool {
 	return false
 }
 
-var scheduleReference = regexp.MustCompile(`\$\{schedule\.[a-z_.]+\}`)
+var scheduleReference = lazy.Regexp(`\$\{schedule\.[a-z_.]+\}`)
 
 // knownValues returns the values of a reference to a column or a parameter. params has the values of -param.
 func knownValues(job *sheaf.Job, ref string, params map[string]string) iter.Seq[string] {

@@ -2,7 +2,6 @@ package flagjob
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -10,18 +9,19 @@ import (
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
 	// quotedValue matches a value in double quotes up to its comma. A quote within it is written twice.
-	quotedValue = regexp.MustCompile(`^"((?:[^"]|"")*)"(?:,|$)`)
+	quotedValue = lazy.Regexp(`^"((?:[^"]|"")*)"(?:,|$)`)
 	// spacedRange matches a range with spaces in or around it.
-	spacedRange = regexp.MustCompile(`^\s*([+-]?[0-9]+)\s*\.\.\s*([+-]?[0-9]+)\s*$`)
+	spacedRange = lazy.Regexp(`^\s*([+-]?[0-9]+)\s*\.\.\s*([+-]?[0-9]+)\s*$`)
 	// unsupportedRange matches ranges that Sheaf does not expand: 0..8:4, a..e, {1..5}, 2024-01-01..2024-01-31.
-	unsupportedRange = regexp.MustCompile(`^[^/]*[^./]\.\.\.?[^./][^/]*$|^[0-9/]+[0-9]\.\.[0-9][0-9/]+$`)
+	unsupportedRange = lazy.Regexp(`^[^/]*[^./]\.\.\.?[^./][^/]*$|^[0-9/]+[0-9]\.\.[0-9][0-9/]+$`)
 	// arrayRange matches the ranges of Slurm and of array languages: 1-20, 0-8:4, 1-20%5, 1:20.
-	arrayRange = regexp.MustCompile(`^(0|[1-9][0-9]*)[-:]([1-9][0-9]*)(?:[:%][0-9]+)?$`)
-	plainRange = regexp.MustCompile(`^[+-]?[0-9]+\.\.[+-]?[0-9]+$`)
+	arrayRange = lazy.Regexp(`^(0|[1-9][0-9]*)[-:]([1-9][0-9]*)(?:[:%][0-9]+)?$`)
+	plainRange = lazy.Regexp(`^[+-]?[0-9]+\.\.[+-]?[0-9]+$`)
 )
 
 // parseSweepValues splits the values of -sweep at commas. A value with a comma or a newline needs double quotes.

@@ -6,10 +6,10 @@ import (
 	"math"
 	"os"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 	"github.com/sheaf-run/agent/userfiles/ignore"
 	"github.com/sheaf-run/agent/userfiles/move"
@@ -19,7 +19,7 @@ import (
 const maxIgnoredDirs, maxIgnoredEntries = 200, 10_000
 
 // hiddenName matches a path with a hidden element.
-var hiddenName = regexp.MustCompile(`(^|/)\.[^./]`)
+var hiddenName = lazy.Regexp(`(^|/)\.[^./]`)
 
 // result is a file that an earlier run has returned, or may have returned under another name.
 type result struct {

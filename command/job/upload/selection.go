@@ -5,7 +5,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/ignore"
 	"github.com/sheaf-run/agent/userfiles/jobfiles"
 )
@@ -33,7 +33,7 @@ type reader struct {
 }
 
 // startReference matches what only a start fills in.
-var startReference = regexp.MustCompile(`\$\{(param|schedule)\.[^}]*\}`)
+var startReference = lazy.Regexp(`\$\{(param|schedule)\.[^}]*\}`)
 
 // findReaders returns the readers of the jobs' uploads, by source.
 func findReaders(jobs []*sheaf.Job) map[string][]reader {

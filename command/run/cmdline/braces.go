@@ -2,22 +2,22 @@ package cmdline
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
-	braces = regexp.MustCompile(`\{[^{}]+\}`)
+	braces = lazy.Regexp(`\{[^{}]+\}`)
 	// braceLanguages matches commands with code in which a word in braces is ordinary.
-	braceLanguages = regexp.MustCompile(`\b([gmn]?awk|(go)?jq|yq|mlr|perl|ruby)\b|\bf["']|\.format\(`)
+	braceLanguages = lazy.Regexp(`\b([gmn]?awk|(go)?jq|yq|mlr|perl|ruby)\b|\bf["']|\.format\(`)
 	// otherSyntax matches the text before braces of another program, as in curl's %{http_code}, git's @{u} and TeX's \emph{x}.
-	otherSyntax = regexp.MustCompile(`[%@^]$|\\`)
+	otherSyntax = lazy.Regexp(`[%@^]$|\\`)
 	// repeatable matches what a regular expression would repeat with {2}.
-	repeatable = regexp.MustCompile(`[\])\pL\pN.]$`)
+	repeatable = lazy.Regexp(`[\])\pL\pN.]$`)
 )
 
 // maxWarnings limits the warnings about one command, so that its output stays in sight.

@@ -1,7 +1,6 @@
 package cmdline
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -9,10 +8,11 @@ import (
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // sedCommand matches a word with slashes that is no path.
-var sedCommand = regexp.MustCompile(`^[\d,$]*[sy]/|^/.*/[dp]$`)
+var sedCommand = lazy.Regexp(`^[\d,$]*[sy]/|^/.*/[dp]$`)
 
 // emptyCell is a row in which a value is empty that would be a whole component of a path. runs/{dir} would then name all of runs.
 type emptyCell struct {

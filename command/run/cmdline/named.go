@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
@@ -61,7 +61,7 @@ func (c *Command) namedWords() []word {
 }
 
 // pathLead matches what may precede a path within a word, as in -I../lib, @args and png:logo.png.
-var pathLead = regexp.MustCompile(`^(-[A-Za-z]|[^/]*[:@])`)
+var pathLead = lazy.Regexp(`^(-[A-Za-z]|[^/]*[:@])`)
 
 // withAttached returns words, followed by their rests after a pathLead.
 func withAttached(words []word) []word {
@@ -85,7 +85,7 @@ func withAttached(words []word) []word {
 }
 
 // treeReader matches the start of a command that reads the directory which follows.
-var treeReader = regexp.MustCompile(`^(find|du|ls|tree|rg|ag|zip|tar -*[a-z]*c[a-z]*|[ef]?grep( .*)? (-[a-zA-Z]*[rR]\w*|--recursive))( |$)`)
+var treeReader = lazy.Regexp(`^(find|du|ls|tree|rg|ag|zip|tar -*[a-z]*c[a-z]*|[ef]?grep( .*)? (-[a-zA-Z]*[rR]\w*|--recursive))( |$)`)
 
 // WorkDirWords returns the words, such as * and ., by which the command reads the working directory. Those of `jq .` and `expr 2 '*' 3` do
 // not count.

@@ -3,7 +3,6 @@ package cmdline
 import (
 	"errors"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,10 +10,11 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // mkdirOut matches a command that would fail if {out} existed, and captures its ending.
-var mkdirOut = regexp.MustCompile(`\bmkdir\s+["']?\{out(\.?)\}/?["']?([\s;&|)]|$)`)
+var mkdirOut = lazy.Regexp(`\bmkdir\s+["']?\{out(\.?)\}/?["']?([\s;&|)]|$)`)
 
 // outUse is a path that begins with {out}.
 type outUse struct {

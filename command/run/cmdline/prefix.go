@@ -2,13 +2,14 @@ package cmdline
 
 import (
 	"os/exec"
-	"regexp"
 	"slices"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
-	assignment   = regexp.MustCompile(`(?s)^([A-Za-z_]\w*)=(.*)$`)
-	functionName = regexp.MustCompile(`^\w[\w.:-]*$`)
+	assignment   = lazy.Regexp(`(?s)^([A-Za-z_]\w*)=(.*)$`)
+	functionName = lazy.Regexp(`^\w[\w.:-]*$`)
 )
 
 // cutAssignments turns NAME=VALUE before the program into variables, as a shell does, and returns the other arguments.

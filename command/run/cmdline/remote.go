@@ -2,7 +2,6 @@ package cmdline
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Name is a word of a command that may name files.
@@ -34,7 +34,7 @@ func (c *Command) taskPath(value string, at position) string {
 }
 
 // nodePython matches an interpreter that is plainly meant to be the node's.
-var nodePython = regexp.MustCompile(`^/\S*/(python|pypy)[\d.]*$`)
+var nodePython = lazy.Regexp(`^/\S*/(python|pypy)[\d.]*$`)
 
 // Names returns the words of the command that are the same for all members, and a function that lists the others, except for {} and {out}.
 func (c *Command) Names() (fixed []Name, ofMember func(member int) []Name) {

@@ -2,13 +2,13 @@ package cmdline
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // script is the script among the arguments of a command.
@@ -102,7 +102,7 @@ func (c *Command) rewriteScript() error {
 	return nil
 }
 
-var integer = regexp.MustCompile(`^[-+]?[0-9]+$`)
+var integer = lazy.Regexp(`^[-+]?[0-9]+$`)
 
 // checkIntegers returns an error unless all values in arithmetic are integers. The shell would evaluate anything else, and bash
 // runs the commands in a subscript.

@@ -2,7 +2,6 @@ package cmdline
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -11,10 +10,11 @@ import (
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // valueLead matches the start of a word that a value continues, unlike a quantifier: nothing, a path, an option, or a placeholder.
-var valueLead = regexp.MustCompile(`^$|^-*\w[\w./-]*[/=]$|^\{[\w/.#]*\}[ _./-]$`)
+var valueLead = lazy.Regexp(`^$|^-*\w[\w./-]*[/=]$|^\{[\w/.#]*\}[ _./-]$`)
 
 // checkUnfilled rejects braces without a value that can hardly be anything but a placeholder.
 func (s *scanner) checkUnfilled(args []string) error {
@@ -40,7 +40,7 @@ func (s *scanner) checkUnfilled(args []string) error {
 
 var (
 	// shellWord matches a word of a script with its quotes, or a comment.
-	shellWord = regexp.MustCompile(`#.*|(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s;|&()<>'"\\])+`)
+	shellWord = lazy.Regexp(`#.*|(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s;|&()<>'"\\])+`)
 	unquoter  = strings.NewReplacer(`"`, "", "'", "")
 )
 

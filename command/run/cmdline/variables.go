@@ -9,10 +9,11 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // providedVariable matches variables that the shell sets, besides those that envvar knows.
-var providedVariable = regexp.MustCompile(`^(IFS|PIPESTATUS|REPLY|MAPFILE|OPT(ARG|IND)|E?UID|GROUPS|(OS|HOST|MACH)TYPE|FUNCNAME|` +
+var providedVariable = lazy.Regexp(`^(IFS|PIPESTATUS|REPLY|MAPFILE|OPT(ARG|IND)|E?UID|GROUPS|(OS|HOST|MACH)TYPE|FUNCNAME|` +
 	`SHELL(OPTS)?|COPROC|PS4)$`)
 
 // UnsetVariables returns the variables that the command's script reads without a default, although nothing seems to set them.

@@ -2,13 +2,14 @@ package donefile
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // convention is one way to understand the numbers and dates of a table that a spreadsheet has saved.
@@ -27,10 +28,10 @@ const (
 )
 
 var (
-	number          = regexp.MustCompile(`^[-+]?[\d.,]*\d[\d.,]*([eE][-+]?\d+)?%?$`)
-	thousands       = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}(,\d{3})+(\.\d*)?%?$`)
-	dottedThousands = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}(\.\d{3})+,\d*%?$`)
-	timeOfDay       = regexp.MustCompile(`(?:^|[T, ]+)(\d\d?):(\d\d)(?::(\d\d)(\.\d+)?)? ?([AP]M)?$`)
+	number          = lazy.Regexp(`^[-+]?[\d.,]*\d[\d.,]*([eE][-+]?\d+)?%?$`)
+	thousands       = lazy.Regexp(`^[-+]?[1-9]\d{0,2}(,\d{3})+(\.\d*)?%?$`)
+	dottedThousands = lazy.Regexp(`^[-+]?[1-9]\d{0,2}(\.\d{3})+,\d*%?$`)
+	timeOfDay       = lazy.Regexp(`(?:^|[T, ]+)(\d\d?):(\d\d)(?::(\d\d)(\.\d+)?)? ?([AP]M)?$`)
 
 	dateLayouts = []string{"2006-1-2", "2006/1/2", "2.1.2006", "2.1.06", "2-Jan-2006", "2-Jan-06", "2 Jan 2006", "2 January 2006",
 		"Jan 2, 2006", "January 2, 2006", "Jan 2 2006", "January 2 2006"}

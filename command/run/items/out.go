@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/sheaf/subpath"
 )
 
@@ -130,7 +130,7 @@ func (l *List) OutHasExtension() bool {
 }
 
 // pieceNumber matches the name of a piece of a file without an extension.
-var pieceNumber = regexp.MustCompile(`\.\d{6}$`)
+var pieceNumber = lazy.Regexp(`\.\d{6}$`)
 
 var nameEscaper = strings.NewReplacer("/", "%2F", "..", "%2E%2E")
 

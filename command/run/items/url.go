@@ -4,19 +4,19 @@ import (
 	"cmp"
 	"fmt"
 	"path"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/glob"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // urlMount is the directory in which tasks find the files of URLs.
 const urlMount = "/in"
 
-var urlScheme = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://`)
+var urlScheme = lazy.Regexp(`^[a-z][a-z0-9+.-]*://`)
 
 func isURL(arg string) bool { return urlScheme.MatchString(arg) && !exists(arg) }
 

@@ -2,24 +2,24 @@ package place
 
 import (
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // noClobber matches a command with {out} and a flag that protects an existing target.
-var noClobber = regexp.MustCompile(`(--(no-clobber|backup|ignore-existing|update=none|(keep|skip)-old-files)\b|` +
+var noClobber = lazy.Regexp(`(--(no-clobber|backup|ignore-existing|update=none|(keep|skip)-old-files)\b|` +
 	`\b(cp|mv)( +-\S+)* +-[a-zA-Z]*[nbi])[^;&|\n]*\{out`)
 
 var (
 	// makesDir matches the creation of a directory, which writes no result.
-	makesDir = regexp.MustCompile(`(-d \S+[ \]]*\|\| *)?\bmkdir\b[^;&|\n]*`)
+	makesDir = lazy.Regexp(`(-d \S+[ \]]*\|\| *)?\bmkdir\b[^;&|\n]*`)
 	// outTest matches a test of a file, up to its {out}.
-	outTest = regexp.MustCompile(`(?:\[|\btest) (?:[^;\n]*? )??(?:-(?:[defhLrs]|[no]t) +["']?\{out|["']?\{out\S* +-[no]t )`)
+	outTest = lazy.Regexp(`(?:\[|\btest) (?:[^;\n]*? )??(?:-(?:[defhLrs]|[no]t) +["']?\{out|["']?\{out\S* +-[no]t )`)
 )
 
 // testsOutFirst reports whether a command tests {out} before any other use. A later test checks what the task has written.

@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/resume/uptodate"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
@@ -17,7 +18,7 @@ import (
 var ErrOutput = errors.New("an output cannot be moved into place")
 
 // joinedOut matches the absolute path of {out} after another directory, in the message of a task.
-var joinedOut = regexp.MustCompile(`[^\s/:]//[^'"]*` + regexp.QuoteMeta(workdir.OutName))
+var joinedOut = lazy.Regexp(`[^\s/:]//[^'"]*` + regexp.QuoteMeta(workdir.OutName))
 
 // Tally counts the partitions of a run, and groups its failures.
 type Tally struct {

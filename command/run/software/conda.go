@@ -5,12 +5,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // condaScript creates an environment. It copies files instead of linking them, because they are made read-only afterwards. It uses a
@@ -53,7 +53,7 @@ fi
 `
 
 // condaLock matches the names by which micromamba recognizes the format of conda-lock.
-var condaLock = regexp.MustCompile(`-lock\.ya?ml$`)
+var condaLock = lazy.Regexp(`-lock\.ya?ml$`)
 
 // Conda returns the preset for a file that micromamba can create an environment from.
 func Conda(file string) (*Preset, error) {

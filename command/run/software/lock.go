@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Nodes install with --frozen, which ignores changed requirements. With --locked, uv would resolve again on a node that has a mirror,
@@ -298,13 +298,13 @@ func unescape(s string) string {
 
 var (
 	// headerPrefix matches what makes the lines of a script's header comments, and its first and last line.
-	headerPrefix = regexp.MustCompile(`(?m)^#( ///.*| )?`)
+	headerPrefix = lazy.Regexp(`(?m)^#( ///.*| )?`)
 	// requirementParts matches any string. It splits a requirement of PEP 508 into name, extras, URL, versions and marker.
-	requirementParts = regexp.MustCompile(`(?s)^\s*([\w.-]*)\s*(?:\[([^\]]*)\])?\s*(?:@\s*(\S*[^\s;]))?([^;]*);?(.*)`)
-	nameSeparator    = regexp.MustCompile(`[-_.]+`)
+	requirementParts = lazy.Regexp(`(?s)^\s*([\w.-]*)\s*(?:\[([^\]]*)\])?\s*(?:@\s*(\S*[^\s;]))?([^;]*);?(.*)`)
+	nameSeparator    = lazy.Regexp(`[-_.]+`)
 	// clauseParts matches any string. It splits a clause such as ">=1.0rc1" into operator, release and the rest.
-	clauseParts = regexp.MustCompile(`(?s)^[\s(]*([<>=!~]*)\s*v?([\d.]*)(.*)`)
-	versionPart = regexp.MustCompile(`[a-z]+|\d+|\*`)
+	clauseParts = lazy.Regexp(`(?s)^[\s(]*([<>=!~]*)\s*v?([\d.]*)(.*)`)
+	versionPart = lazy.Regexp(`[a-z]+|\d+|\*`)
 	// versionWords has the normal forms of PEP 440. "1-2" means "1.post2".
 	versionWords = map[string]string{"alpha": "a", "beta": "b", "c": "rc", "pre": "rc", "preview": "rc", "post": "-", "rev": "-", "r": "-"}
 )

@@ -6,9 +6,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // copiesDir has the copies of files that the installer would not find under their own paths.
@@ -17,11 +18,11 @@ const copiesDir = ".sheaf-files"
 var (
 	// packageRequirement matches a requirement with the location of a package file, which a name may precede, and extras, a hash or a
 	// marker may follow.
-	packageRequirement = regexp.MustCompile(`^(?:[\w.-]+\s*(?:\[[^\]]*\])?\s*@\s*)?(.*?\.(?:whl|tar\.gz|zip))(?:[\[#;\s].*)?$`)
+	packageRequirement = lazy.Regexp(`^(?:[\w.-]+\s*(?:\[[^\]]*\])?\s*@\s*)?(.*?\.(?:whl|tar\.gz|zip))(?:[\[#;\s].*)?$`)
 	// workingDirectory matches the variables by which a location refers to the directory of the installer.
-	workingDirectory = regexp.MustCompile(`^/?\$\{(PWD|PROJECT_ROOT)\}/`)
+	workingDirectory = lazy.Regexp(`^/?\$\{(PWD|PROJECT_ROOT)\}/`)
 	// quotedString matches a string of TOML.
-	quotedString = regexp.MustCompile(`"[^"\n]*"|'[^'\n]*'`)
+	quotedString = lazy.Regexp(`"[^"\n]*"|'[^'\n]*'`)
 )
 
 // localPath returns the path that a location names, or "" if it is a remote URL or depends on the node's variables.

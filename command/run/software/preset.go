@@ -7,7 +7,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -85,7 +85,7 @@ func (p *Preset) Reads(name string) bool {
 	return p.Installer != "uv" && (condaVariable.MatchString(name) || filepath.IsAbs(name))
 }
 
-var condaVariable = regexp.MustCompile(`^(PIP_|CONDA|MAMBA)`)
+var condaVariable = lazy.Regexp(`^(PIP_|CONDA|MAMBA)`)
 
 // Export gives the installer a variable, and the files that it names.
 func (p *Preset) Export(name, value string) error {
@@ -135,7 +135,7 @@ func (p *Preset) add(name string) (added bool, err error) {
 }
 
 // packageFile matches the name of a wheel, a source distribution, or a package or the index of a conda channel.
-var packageFile = regexp.MustCompile(`\.(whl|tar\.gz|zip|conda|tar\.bz2)$|^repodata\.json`)
+var packageFile = lazy.Regexp(`\.(whl|tar\.gz|zip|conda|tar\.bz2)$|^repodata\.json`)
 
 // addPackages adds the packages in a directory.
 func (p *Preset) addPackages(name, from string) error {
@@ -184,7 +184,7 @@ func (p *Preset) read(name string) (string, error) {
 	return text, err
 }
 
-var reference = regexp.MustCompile(`\$\{([A-Z_][A-Z0-9_]*)\}`)
+var reference = lazy.Regexp(`\$\{([A-Z_][A-Z0-9_]*)\}`)
 
 func toText(data []byte) string {
 	return strings.ReplaceAll(string(textfile.Decode(data)), "\r\n", "\n")
@@ -192,10 +192,10 @@ func toText(data []byte) string {
 
 var (
 	// requirementOption matches a line of a requirements file that may name a file.
-	requirementOption = regexp.MustCompile(`^(-[rcfe]|--requirement|--constraint|--find-links|--editable)[ =]*(.*)`)
-	comment           = regexp.MustCompile(`(^|\s)#.*`)
+	requirementOption = lazy.Regexp(`^(-[rcfe]|--requirement|--constraint|--find-links|--editable)[ =]*(.*)`)
+	comment           = lazy.Regexp(`(^|\s)#.*`)
 	// localDirectory matches a requirement such as ".", ".[test]" or "./lib".
-	localDirectory = regexp.MustCompile(`^\.\.?($|[/\[])`)
+	localDirectory = lazy.Regexp(`^\.\.?($|[/\[])`)
 )
 
 // addList adds a list of requirements, and the files that it names. In YAML, requirements are items of a list.

@@ -6,12 +6,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"unicode"
 
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -27,13 +27,13 @@ const (
 
 var (
 	// scriptHeader is the pattern of PEP 723.
-	scriptHeader = regexp.MustCompile(`(?m)^# /// script\n(#( .*)?\n)+# ///$`)
+	scriptHeader = lazy.Regexp(`(?m)^# /// script\n(#( .*)?\n)+# ///$`)
 	// findLinks matches the setting of uv that lists directories of packages.
-	findLinks = regexp.MustCompile(`(?m)^\s*(?:tool\.)?(?:uv\.)?(?:pip\.)?find-links\s*=\s*\[[^\]]*`)
+	findLinks = lazy.Regexp(`(?m)^\s*(?:tool\.)?(?:uv\.)?(?:pip\.)?find-links\s*=\s*\[[^\]]*`)
 	// uvTable matches the beginning of uv's settings in pyproject.toml.
-	uvTable = regexp.MustCompile(`(?m)^\s*\[*\s*(?:tool\.uv\b|uv\s*[.=])`)
+	uvTable = lazy.Regexp(`(?m)^\s*\[*\s*(?:tool\.uv\b|uv\s*[.=])`)
 	// lockedSource matches a package of uv.lock, with its version, and the kind and location of its source.
-	lockedSource = regexp.MustCompile(`(?m)^name = "(.*)"\n(?:version = "(.*)"\n)?source = \{ (\w+) = "(.*?)"`)
+	lockedSource = lazy.Regexp(`(?m)^name = "(.*)"\n(?:version = "(.*)"\n)?source = \{ (\w+) = "(.*?)"`)
 )
 
 // Python returns the preset for a command in dir.

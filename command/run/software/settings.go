@@ -2,21 +2,22 @@ package software
 
 import (
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 var (
-	projectTable   = regexp.MustCompile(`(?m)^\s*\[project\]`)
-	workspaceTable = regexp.MustCompile(`(?m)^\s*\[tool\.uv\.workspace\]`)
+	projectTable   = lazy.Regexp(`(?m)^\s*\[project\]`)
+	workspaceTable = lazy.Regexp(`(?m)^\s*\[tool\.uv\.workspace\]`)
 )
 
 // addParentSettings adds the files that uv would find in parent directories, as if they were in p.dir.
 func (p *Preset) addParentSettings() {
 	dirs := withParents(p.dir)
 	// nearest returns the index of the first directory with a file that matches table, if that is set. Without one it returns len(dirs).
-	nearest := func(name string, table *regexp.Regexp) int {
+	nearest := func(name string, table lazy.Pattern) int {
 		for i, dir := range dirs {
 			text, err := p.read(filepath.Join(dir, name))
 			if err == nil && (table == nil || table.MatchString(text)) {

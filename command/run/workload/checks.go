@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"regexp"
 	"runtime"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Exit codes of a shell for a program that it cannot start.
@@ -25,7 +25,7 @@ const (
 )
 
 // substitution matches what a shell makes of <(COMMAND) and >(COMMAND).
-var substitution = regexp.MustCompile(`^(?:\S+=)?((?:/dev|/proc/self)/fd/\d\d+)$`)
+var substitution = lazy.Regexp(`^(?:\S+=)?((?:/dev|/proc/self)/fd/\d\d+)$`)
 
 // CheckProgram reports a missing program once, instead of once for each item.
 func (w *Work) CheckProgram(ui *output.UI) error {

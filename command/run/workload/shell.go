@@ -1,15 +1,16 @@
 package workload
 
 import (
-	"regexp"
 	"slices"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // UsualUmask is that of the tasks on nodes.
 const UsualUmask = 0o022
 
 // oddVariable matches a value of -env whose name is not one of a shell.
-var oddVariable = regexp.MustCompile(`^(\d|\w*[^\w=])`)
+var oddVariable = lazy.Regexp(`^(\d|\w*[^\w=])`)
 
 // ShellCommand returns the words that precede the arguments of a script, which becomes the task's command.
 func (w *Work) ShellCommand(script string) []string {

@@ -2,20 +2,20 @@ package slurm
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // startMargin is allowed for a client to start and join.
 const startMargin = 5 * time.Second
 
 // slurmTime matches the formats of sbatch --time. The days are bounded so that they fit into a duration.
-var slurmTime = regexp.MustCompile(`^(?:(\d{1,4})-)?(\d{1,6}(?::\d{1,6}){0,2})$`)
+var slurmTime = lazy.Regexp(`^(?:(\d{1,4})-)?(\d{1,6}(?::\d{1,6}){0,2})$`)
 
 // walltime is a flag for a duration, which also accepts Slurm's formats.
 type walltime time.Duration

@@ -2,16 +2,16 @@ package output
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // barePlaceholder matches the placeholders that shells leave alone.
-var barePlaceholder = regexp.MustCompile(`\{[\w/]*\.?\}`)
+var barePlaceholder = lazy.Regexp(`\{[\w/]*\.?\}`)
 
 // Retype returns arguments as a user types them into a shell: quoted where necessary, with bare placeholders.
 func Retype(args []string) string {

@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -280,7 +280,7 @@ func (d *destination) step() error {
 }
 
 // legacyStaged matches the names of the files in legacyStaging.
-var legacyStaged = regexp.MustCompile(`^([0-9a-f]{32}|manifest\.json|stdout|stderr|partitions\.jsonl)$`)
+var legacyStaged = lazy.Regexp(`^([0-9a-f]{32}|manifest\.json|stdout|stderr|partitions\.jsonl)$`)
 
 // openStaging opens the staging directory, and creates it if needed. It frees the space that another run's
 // download took, and adopts the directory of an interrupted earlier version.

@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // WrapError converts the error of a request to one with a class and a remedy. permission is the S3 action that the request
@@ -144,7 +144,7 @@ func (c *Client) deniedHint(permission string) string {
 }
 
 // missingPermission finds the missing permission in error messages of Amazon and Google.
-var missingPermission = regexp.MustCompile(`(?:not authorized to perform:|does not have) ([a-z0-9-]+[:.][A-Za-z.]+)`)
+var missingPermission = lazy.Regexp(`(?:not authorized to perform:|does not have) ([a-z0-9-]+[:.][A-Za-z.]+)`)
 
 // isWrongRegion reports whether the bucket is in another region.
 func isWrongRegion(r minio.ErrorResponse) bool {

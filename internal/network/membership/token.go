@@ -8,11 +8,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // Token admits members.
@@ -29,7 +29,7 @@ const (
 	IDLen = 12
 )
 
-var tokenPattern = regexp.MustCompile(`^sheaf-(client|server|region)-([0-9a-f]{12})-([0-9a-f]{32})-([0-9a-f]{64})$`)
+var tokenPattern = lazy.Regexp(`^sheaf-(client|server|region)-([0-9a-f]{12})-([0-9a-f]{32})-([0-9a-f]{64})$`)
 
 // DeriveToken returns the token that follows from a secret seed. So a repeated `agent cluster init` prints the same tokens.
 func DeriveToken(seed string, role sheaf.MemberRole, ca string) Token {

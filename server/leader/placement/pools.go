@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 const (
@@ -180,7 +180,7 @@ func (e *Evaluator) poolStatus(snap *state.Snapshot, p *state.Pool, d *demand.Po
 	return s
 }
 
-var notInGroup = regexp.MustCompile(`[^a-z0-9]+`)
+var notInGroup = lazy.Regexp(`[^a-z0-9]+`)
 
 // launchGroup returns a name for the launches of a pool that other pools and clusters do not have.
 func launchGroup(cluster, pool string) string {

@@ -5,9 +5,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/move"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
@@ -33,9 +33,9 @@ const (
 )
 
 var (
-	ownName = regexp.MustCompile(`^` + OwnNames + `$`)
+	ownName = lazy.Regexp(`^` + OwnNames + `$`)
 	// taskName matches the beginning of a name that a task has derived from its directory, as in $dir.log.
-	taskName = regexp.MustCompile(`^(?:attempt-\d+-)?\d+` + TaskSuffix)
+	taskName = lazy.Regexp(`^(?:attempt-\d+-)?\d+` + TaskSuffix)
 )
 
 // mirror stands for the parents of an output directory. Its paths are absolute, and have no links.

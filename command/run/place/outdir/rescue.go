@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/inode"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 	"github.com/sheaf-run/agent/userfiles/move"
 	"github.com/sheaf-run/agent/userfiles/userfile"
@@ -23,7 +23,7 @@ import (
 // A task may move its item to {out}, or delete or empty it once {out} has its content. The staging directory then has the only copy.
 
 // attemptName matches the directories that tasks write to, and captures their partition. Release 0.2.0 has no suffix.
-var attemptName = regexp.MustCompile(`^(?:attempt-)?(\d+)(?:-\d+)?(` + TaskSuffix + `)?$`)
+var attemptName = lazy.Regexp(`^(?:attempt-)?(\d+)(?:-\d+)?(` + TaskSuffix + `)?$`)
 
 // rescuer removes what the unfinished tasks of one run have written, unless the user's files would be lost with it.
 type rescuer struct {
