@@ -22,6 +22,7 @@ import (
 
 // parts are the measurements, in the order in which they run.
 var parts = []part{
+	{"everyday", "the commands that users type most, vs. xargs, make and the like", (*bench).everyday},
 	{"start", "starting an agent, and its memory when idle", (*bench).start},
 	{"latency", "one no-op from submission to seen commit", (*bench).latency},
 	{"wasm", "no-op WebAssembly partitions on one agent", (*bench).wasm},
