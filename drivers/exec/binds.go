@@ -6,8 +6,11 @@ import (
 	osexec "os/exec"
 	"path"
 	"slices"
+	"strconv"
 	"sync"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec/loader"
@@ -49,8 +52,7 @@ func detachBound(mounts ...[]*driverpb.Mount) (files []detachedMount, _ error) {
 	for _, m := range slices.Concat(mounts...) {
 		for _, f := range m.GetFiles() {
 			target := path.Join(m.GetTarget(), string(f.GetName()))
-			fd, _, err := mount.Hold(&driverpb.Mount{Source: string(f.GetSource()), Target: target, ReadOnly: true, NoSymlinks: true},
-				mount.WithoutBelow)
+			fd, err := holdFile(string(f.GetSource()), target)
 			if err != nil {
 				return files, fmt.Errorf("mount %s: %w", target, err)
 			}
@@ -58,4 +60,23 @@ func detachBound(mounts ...[]*driverpb.Mount) (files []detachedMount, _ error) {
 		}
 	}
 	return files, nil
+}
+
+// holdFile returns a read-only mount of a file. It follows no link: others may change the file's directories.
+func holdFile(source, target string) (int, error) {
+	dir, err := mount.OpenNoSymlinks(path.Dir(source))
+	if err != nil {
+		return -1, err
+	}
+	defer dir.Close()
+	file, err := unix.Openat(int(dir.Fd()), path.Base(source), unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, &os.PathError{Op: "open", Path: source, Err: err}
+	}
+	defer closeFD(file)
+	if st := (unix.Stat_t{}); unix.Fstat(file, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return -1, mount.ReplacedError(source)
+	}
+	fd, _, err := mount.Hold(&driverpb.Mount{Source: "/proc/self/fd/" + strconv.Itoa(file), Target: target, ReadOnly: true}, mount.WithoutBelow)
+	return fd, err
 }
