@@ -9,6 +9,9 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/inode"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxBound limits the mounts of one tree, since each makes a namespace more costly.
@@ -28,6 +31,8 @@ type boundFile struct {
 	file       *os.File
 	host, path string // host is "" for a fetched file
 	stat       fileState
+	// changed is its change time if nothing but an edit should move that, and otherwise 0.
+	changed int64
 }
 
 func (l *layout) wouldBind(size int64) bool {
@@ -44,18 +49,23 @@ func (l *layout) avoidsLink(input *inputDir, name string) bool {
 		return true
 	}
 	// A copy would belong to this process, and not to a user who may read the original.
-	if l.unprivileged || l.sparedFiles == maxSparedFiles || l.sparedBytes+st.Size > maxSparedBytes {
+	isPrivate := st.Mode&0o044 != 0o044 && (int(st.Uid) != os.Geteuid() || int(st.Gid) != os.Getegid())
+	if isPrivate || l.sparedFiles == maxSparedFiles || l.sparedBytes+st.Size > maxSparedBytes {
 		return false
 	}
 	l.sparedFiles, l.sparedBytes = l.sparedFiles+1, l.sparedBytes+st.Size
 	return true
 }
 
-// bind has an open file mounted on its empty copy, named dstName in the directory entered last. It reports whether that is possible.
-func (l *layout) bind(input *inputDir, fd int, dstName, treePath string, stat fileState) bool {
+// bind has an open file mounted on its empty copy, which is in the directory entered last. It reports whether that is possible.
+func (l *layout) bind(input *inputDir, fd int, st *unix.Stat_t, empty *os.File, dstName string) bool {
+	treePath, stat := empty.Name(), newFileState(st)
 	self := "/proc/self/fd/" + strconv.Itoa(fd)
 	host, err := os.Readlink(self)
 	b := boundFile{host: host, path: treePath, stat: stat}
+	if !l.links && input.fetcher() == nil { // a copy would have been safe from any edit
+		b.changed = st.Ctim.Nano()
+	}
 	if input.fetcher() != nil && err == nil { // the cache may remove its own name
 		dir, _ := filepath.EvalSymlinks(l.tree.dir)
 		b.host, host = "", filepath.Join(dir, "bound"+strconv.Itoa(len(l.tree.bound)))
@@ -67,6 +77,8 @@ func (l *layout) bind(input *inputDir, fd int, dstName, treePath string, stat fi
 	if err != nil {
 		return false
 	}
+	// A process outside the task sees this file. It must not take it for the input, and has to open it to find out.
+	_, _ = empty.Truncate(stat.size), empty.Chmod(fs.FileMode(st.Mode&0o111))
 	b.file = os.NewFile(uintptr(fd), treePath)
 	l.tree.bound = append(l.tree.bound, b)
 	input.bound = append(input.bound, BoundFile{Host: host, Name: path.Join(input.currentDir, dstName)})
@@ -82,7 +94,9 @@ func (t *Tree) VerifyBound() error {
 		}
 		// The driver finds the file by its name, so it may have mounted one that has replaced it.
 		if named, err := os.Lstat(b.host); err == nil {
-			info = named
+			if info = named; b.changed != 0 && inode.Of(named).Changed != b.changed {
+				return sheaf.Conflict.Errorf("file %q %s: it was modified while the task read it", b.path, sheaf.MsgChangedSinceSplit)
+			}
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return stageError(b.path, err)
 		}

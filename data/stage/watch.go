@@ -119,7 +119,7 @@ func (w *Watch) scan(visit func(host, treePath string, state entryState) error) 
 			if err != nil {
 				return stageError(treePath, err)
 			}
-			if w.contents != nil && info.Mode().IsRegular() {
+			if w.contents != nil && info.Mode().IsRegular() && info.Mode()&0o444 != 0 { // others stand for mounted files
 				if err := w.compareContent(host, treePath, inode.ChangeTime(info)); err != nil {
 					return err
 				}

@@ -110,14 +110,16 @@ type keptDirs struct {
 }
 
 type dirState struct {
-	inode uint64
-	mode  uint32
+	inode      uint64
+	mode       uint32
+	attributes int // the length of the names of its extended ones
 }
 
 func statDir(path string) (dirState, error) {
 	var st unix.Stat_t
 	err := unix.Lstat(path, &st)
-	return dirState{st.Ino, st.Mode}, err
+	attributes, _ := unix.Llistxattr(path, nil) // the file system may have none
+	return dirState{st.Ino, st.Mode, attributes}, err
 }
 
 // lend puts the kept directories into the places of the task's. Call takeBack also after an error.

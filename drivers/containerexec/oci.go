@@ -101,6 +101,7 @@ func (c *container) ociMounts() []specs.Mount {
 		tmpfs("/dev", "755"),
 		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666"}},
 		tmpfs("/dev/shm", "1777"),
+		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: []string{"nosuid", "noexec", "nodev"}},
 		ociBind("/sys", "/sys", true),
 	}
 	if !c.conf.WritableRoot {

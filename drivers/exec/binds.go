@@ -2,6 +2,7 @@ package exec
 
 import (
 	"fmt"
+	"math"
 	"os"
 	osexec "os/exec"
 	"path"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/inotify"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec/loader"
 	"github.com/sheaf-run/agent/drivers/mount"
@@ -45,6 +47,27 @@ func loaderMounts(mounts []*driverpb.Mount) (list []loader.Mount) {
 		}
 	}
 	return list
+}
+
+// openedOutside is the error of a task that has passed the path of a mounted file to a process outside its namespace, such as a daemon.
+const openedOutside = "a process outside the task has opened a large input, which only the task's own processes can read; a retry gets a copy"
+
+// watchOutside returns a function that reports whether anybody has opened the files under the mounts since.
+func watchOutside(mounts []loader.Mount) (wasOpened func() bool) {
+	events := inotify.New(math.MaxInt32)
+	if events == nil { // their mode still stops all but root
+		return func() bool { return false }
+	}
+	for _, m := range mounts {
+		if m.Source != m.Target {
+			_, _ = events.Add(m.Target, unix.IN_OPEN) // likewise
+		}
+	}
+	return func() (isOpened bool) {
+		events.Read(func(e inotify.Event) { isOpened = isOpened || e.Mask&unix.IN_OPEN != 0 })
+		go events.Close() // the kernel takes milliseconds
+		return isOpened
+	}
 }
 
 // detachBound opens the files while paths refer to the host. The caller must release the result, even after an error.

@@ -44,8 +44,9 @@ type child struct {
 	tracing     *tracing // of its slot
 	sampler     *sampler // nil with cgroups, and outside a local agent
 
-	environments []string // linked into dir
-	toLoad       []loader.Mount
+	environments     []string // linked into dir
+	toLoad           []loader.Mount
+	wasOpenedOutside func() bool // nil without a loader
 
 	finished chan struct{} // releases the thread that forked it; nil if that is the slot's
 }
@@ -316,6 +317,7 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *localexec.Shell,
 	}
 	argv := append([]string{cfg.Command}, cfg.Args...)
 	if len(c.toLoad) > 0 {
+		c.wasOpenedOutside = watchOutside(c.toLoad)
 		program, argv = loader.Path, loader.Command(c.toLoad, program, argv, attr)
 	}
 	c.pid, err = syscall.ForkExec(program, argv, attr)

@@ -48,7 +48,6 @@ type destination struct {
 	// interrupt, if not nil, is called before each change to the directory. An error stops the writer as a kill would.
 	interrupt func() error
 
-	memo *memo // may be nil
 	// kept has the files of the directory's own result that the commit leaves alone. With keepsAllNested, those are all in its directories.
 	kept           nameSet
 	keepsAllNested bool

@@ -63,6 +63,9 @@ func cannotLink(err error) bool {
 
 // replaceLink substitutes a hard link or a copy of the target for a symbolic link. It counts links whose target is not a file.
 func (w *writer) replaceLink(to, name string) error {
+	if w.keeper != nil && w.keeper.kept.has(to) { // it is not staged
+		return linkOrCopy(w.dest.root, to, stagingDir+"/"+name)
+	}
 	st, err := w.root.Stat(to)
 	if err != nil || !st.Mode().IsRegular() {
 		w.sum.Unlinked++

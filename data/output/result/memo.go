@@ -89,6 +89,7 @@ type keeper struct {
 	next     memo
 	kept     nameSet
 	realDirs map[string]bool
+	verified map[string]time.Time // see noteVerified
 }
 
 // find returns the state of a file that has a content, or nil. The parent must be a directory, and have no link in its path.
@@ -161,6 +162,16 @@ func (k *keeper) keepPartition(x *partitionDir) bool {
 	return true
 }
 
+// noteVerified is called for an existing file that has the right content. The user can still edit it until the commit. That shows in its
+// time, which must be remembered if the result prescribes none.
+func (k *keeper) noteVerified(j *download, info fs.FileInfo) {
+	if k != nil && j.line.Modified.IsZero() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.verified[j.name] = info.ModTime()
+	}
+}
+
 // noteJoined is called for each file of an output, once its digest is known.
 func (k *keeper) noteJoined(j *download) {
 	if k != nil && j.parts != "" {
@@ -176,7 +187,9 @@ func (k *keeper) save(d *destination, since time.Time) {
 	}
 	d.kept, d.keepsAllNested = k.kept, len(k.kept) == k.next.Nested
 	err := d.eachFile(current, func(string) {}, func(f listedFile) error {
-		if key := fileKey(f.name, f.SHA256, f.info); key != 0 && f.info.Size() == f.Size && !f.info.ModTime().After(since) {
+		before, wasVerified := k.verified[f.name]
+		isEdited := f.info.Size() != f.Size || f.info.ModTime().After(since) || wasVerified && !before.Equal(f.info.ModTime())
+		if key := fileKey(f.name, f.SHA256, f.info); key != 0 && !isEdited {
 			k.next.Keys = append(k.next.Keys, key)
 		}
 		return nil
@@ -228,7 +241,7 @@ func newKeeper(memos string, root *os.Root) *keeper {
 		return nil
 	}
 	k := &keeper{file: filepath.Join(memos, strconv.FormatUint(xxh3.HashString(dir), 16)), root: root, kept: nameSet{},
-		realDirs: map[string]bool{}, next: memo{Joined: map[string]string{}}}
+		realDirs: map[string]bool{}, verified: map[string]time.Time{}, next: memo{Joined: map[string]string{}}}
 	k.old = loadMemo(k.file, root)
 	return k
 }

@@ -159,7 +159,7 @@ func (d *destination) unchanged(ctx context.Context, old *priorResult, f listedF
 		return sum != "" && sum == digest(ctx, d.root, path.Join(old.dir(), path.Dir(f.name), f.Link), buf)
 	case f.Size == unknownSize:
 		return f.info.ModTime().Sub(old.modTime).Abs() < legacyTableDelay
-	case f.Size == 0 && f.info.Size() == 0, d.memo.has(fileKey(f.name, f.SHA256, f.info)):
+	case f.Size == 0 && f.info.Size() == 0:
 		return true
 	}
 	if staged, err := d.root.Lstat(stagingDir + "/" + f.name); err == nil && os.SameFile(staged, f.info) {
