@@ -49,18 +49,16 @@ type gapReports struct {
 	leftFiles bool // tasks left files that are not kept
 }
 
-// Lookup returns how many bytes are missing from the logs of a committed output. It fails if none of the output's nodes responds.
+// Lookup returns how many bytes are missing from the logs of a committed output. It fails if neither of its nodes responds.
 func (f *GapFinder) Lookup(ctx context.Context, m state.Origin) (Gap, error) {
 	a, node := f.queryNodes(ctx, m.Run), m.Row.Node
-	if _, isAsked := a.errs[m.Row.Copy]; a.errs[node] != nil && m.Row.Copy != 0 {
-		if node = m.Row.Copy; !isAsked {
-			a.gaps[node], _, a.errs[node] = f.queryNode(ctx, node, m.Run.ID)
-		}
+	if a.errs[node] != nil && m.Row.Copy != 0 {
+		node = m.Row.Copy
 	}
 	return a.gaps[node][execution{uint32(m.Partition), m.Row.Attempt}], a.errs[node]
 }
 
-// StdoutComplete reports whether the stdout of a committed output is complete. It is not if the output's node does not respond.
+// StdoutComplete reports whether the stdout of a committed output is complete. It is not if neither of its nodes responds.
 func (f *GapFinder) StdoutComplete(ctx context.Context) func(state.Origin) bool {
 	return func(m state.Origin) bool {
 		gap, err := f.Lookup(ctx, m)
@@ -94,7 +92,8 @@ func (f *GapFinder) RunGaps(ctx context.Context, r *state.Run) (list []sheaf.Log
 		}
 	}
 	if e := r.Reduce; e.Done {
-		add(r.Partitions.Len(), state.Origin{Run: r, Partition: r.Partitions.Len(), Row: table.Row{Attempt: e.Attempt, Node: e.Node, Copy: e.Copy}})
+		row := table.Row{Attempt: e.Attempt, Node: e.Node, Copy: e.Copy}
+		add(r.Partitions.Len(), state.Origin{Run: r, Partition: r.Partitions.Len(), Row: row})
 	}
 	for _, log := range []sheaf.LogGap{stdout, stderr} {
 		if log.Missing > 0 {
@@ -122,7 +121,7 @@ func (f *GapFinder) mayHaveGaps(ctx context.Context, r *state.Run) bool {
 	return found
 }
 
-// queryNodes queries all nodes that have outputs of the run, and caches the responses.
+// queryNodes queries all nodes that have outputs of the run, and caches the responses. If one fails, it adds those with only copies.
 func (f *GapFinder) queryNodes(ctx context.Context, r *state.Run) *gapReports {
 	if a := f.runs[r]; a != nil {
 		return a
@@ -132,20 +131,32 @@ func (f *GapFinder) queryNodes(ctx context.Context, r *state.Run) *gapReports {
 		f.runs = map[*state.Run]*gapReports{}
 	}
 	f.runs[r] = a
-	nodes := map[uint32]struct{}{}
+	nodes, others := map[uint32]struct{}{}, map[uint32]struct{}{}
 	for _, c := range r.NodeCounts() {
 		if c.Committed > 0 {
 			nodes[c.Node] = struct{}{}
+		} else if c.Copies > 0 {
+			others[c.Node] = struct{}{}
 		}
 	}
 	if r.Reduce.Done {
 		nodes[r.Reduce.Node] = struct{}{}
 	}
+	if f.queryEach(ctx, r.ID, nodes, a); len(a.errs) > 0 {
+		if r.Reduce.Done && r.Reduce.Copy != 0 {
+			others[r.Reduce.Copy] = struct{}{}
+		}
+		f.queryEach(ctx, r.ID, others, a)
+	}
+	return a
+}
+
+func (f *GapFinder) queryEach(ctx context.Context, run sheaf.RunID, nodes map[uint32]struct{}, a *gapReports) {
 	var g errgroup.Group
 	g.SetLimit(maxGapQueries)
 	for number := range nodes {
 		g.Go(func() error {
-			found, leftFiles, err := f.queryNode(ctx, number, r.ID)
+			found, leftFiles, err := f.queryNode(ctx, number, run)
 			if status.Code(err) == codes.DeadlineExceeded {
 				f.silent.Store(number, err)
 			}
@@ -162,7 +173,6 @@ func (f *GapFinder) queryNodes(ctx context.Context, r *state.Run) *gapReports {
 		})
 	}
 	_ = g.Wait() // errors are recorded by node
-	return a
 }
 
 func (f *GapFinder) queryNode(ctx context.Context, number uint32, run sheaf.RunID) (found map[execution]Gap, leftFiles bool, err error) {

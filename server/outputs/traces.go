@@ -121,7 +121,8 @@ func (f *GapFinder) runsByNode(ctx context.Context, all []*state.Run) map[uint32
 	for _, run := range all {
 		errs := f.queryNodes(ctx, run).errs
 		for _, c := range run.NodeCounts() {
-			if c.Committed > 0 && errs[c.Node] == nil && f.Snapshot.NodeByNumber(c.Node).Remote == "" {
+			isAsked := c.Committed > 0 || c.Copies > 0 && len(errs) > 0
+			if isAsked && errs[c.Node] == nil && f.Snapshot.NodeByNumber(c.Node).Remote == "" {
 				runs[c.Node] = append(runs[c.Node], string(run.ID))
 			}
 		}
