@@ -280,6 +280,7 @@ func duplicateReports(c *cluster, t *testing.T) {
 	defer p.stop()
 	c.Submit("replayed", fmt.Sprintf(`job "replayed" {
   count   = %d
+  copies  = 1 # a fake node stores nothing
   backups = false
   constraint {
     attribute = "${node.class}"
@@ -343,6 +344,7 @@ func oldAttempt(c *cluster, t *testing.T) {
 	harness.WaitFor(t, "the fake node is ready", func() bool { return node().Status == sheaf.NodeReady })
 	c.Submit("old-attempt", fmt.Sprintf(`job "old-attempt" {
   count   = %d
+  copies  = 1 # a fake node stores nothing
   backups = false
   task "slow" {
     driver = "mock"

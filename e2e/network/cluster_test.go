@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/jobtest"
 	"github.com/sheaf-run/agent/e2e/rig/s3test"
 )
 
@@ -168,12 +169,14 @@ func readEach(source, glob, dir string) string {
 
 // upload uploads a directory, and returns its URL.
 func (c *cluster) upload(dir string, flags ...string) string {
-	return strings.TrimSpace(c.Servers[0].MustRun(append([]string{"input", "upload", dir}, flags...)...))
+	url := strings.TrimSpace(c.Servers[0].MustRun(append([]string{"input", "upload", dir}, flags...)...))
+	c.WaitCopies()
+	return url
 }
 
 // compute stores the only file of dir on some clients, as a result in parts, and returns its URL.
 func (c *cluster) compute(name, dir, holders string, parts int) string {
-	c.run(name, on(holders), `output "o" { merge = "concat" }`,
+	c.run(name, on(holders), jobtest.OneCopy, `output "o" { merge = "concat" }`,
 		fmt.Sprintf("count = %[1]d\nshell = \"split -n $((SHEAF_PARTITION_INDEX + 1))/%[1]d %s/0 > o/0\"", parts, dir))
 	return "job://" + name + "/o"
 }

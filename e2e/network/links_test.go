@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/jobtest"
 	"github.com/sheaf-run/agent/e2e/rig/s3test"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -43,7 +44,10 @@ func TestLinks(t *testing.T) {
 		{"unreachable holder", unreachableHolder},
 		{"firewall", firewall},
 	} {
-		shared.Subtest(s.name, func(t *testing.T) { s.run(c, t) })
+		shared.Subtest(s.name, func(t *testing.T) {
+			c.WaitCopies() // or they count as this scenario's traffic
+			s.run(c, t)
+		})
 	}
 }
 
@@ -59,12 +63,14 @@ func longStdout(c *cluster, t *testing.T) {
 		t.Errorf("stdout differs: got %d bytes, want %d", len(got), len(want))
 	}
 	c.checkCopies("received by the server", m.links["server-1"].In, len(want), 1, 1.6)
+	c.Servers[0].MustRun("job", "delete", string(c.Runs()[0].ID)) // its copy would follow a minute later
 }
 
 // publish: the whole result passed through the node of the merge.
 func publish(c *cluster, t *testing.T) {
 	dir := harness.RandomFiles(t, files, fileBytes)
-	c.checkHoldersPublished("publish", dir, c.run("publish", produce(dir, ""), publishToLake))
+	// A second copy would begin before the counters are read.
+	c.checkHoldersPublished("publish", dir, c.run("publish", jobtest.OneCopy, produce(dir, ""), publishToLake))
 }
 
 func (c *cluster) checkHoldersPublished(run, dir string, m traffic) {

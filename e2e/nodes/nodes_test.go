@@ -116,7 +116,7 @@ func TestDrainForced(t *testing.T) {
 func TestMissingOutputs(t *testing.T) {
 	t.Parallel()
 	f := jobtest.StartFleet(t, 2)
-	f.Server.MustRun("job", "run", "-detach", "-id", "r", f.GatedJob("r", 8, 7))
+	f.Server.MustRun("job", "run", "-detach", "-id", "r", f.GatedJob("r", 8, 7, jobtest.OneCopy))
 	f.Server.WaitRun("r", "all but one are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 7 })
 	for i, a := range f.Clients {
 		if len(f.PartitionsOn("r", "w"+strconv.Itoa(i))) == 0 {
@@ -182,7 +182,7 @@ func TestMissingOutputs(t *testing.T) {
 func TestLostNodeOutputs(t *testing.T) {
 	t.Parallel()
 	f := jobtest.StartFleet(t, 2)
-	f.Server.MustRun("job", "run", "-detach", "-id", "r", f.GatedJob("r", 8, 6))
+	f.Server.MustRun("job", "run", "-detach", "-id", "r", f.GatedJob("r", 8, 6, jobtest.OneCopy))
 	f.Server.WaitRun("r", "all but two are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 6 })
 	if len(f.PartitionsOn("r", "w0")) == 0 {
 		t.Fatal("got no outputs on w0, want some")
@@ -275,7 +275,7 @@ func TestDuplicateNodes(t *testing.T) {
 func TestFrozenClient(t *testing.T) {
 	t.Parallel()
 	f := jobtest.StartFleet(t, 2)
-	f.Server.MustRun("job", "run", "-detach", "-id", "r", f.GatedJob("r", 4, 0))
+	f.Server.MustRun("job", "run", "-detach", "-id", "r", f.GatedJob("r", 4, 0, jobtest.OneCopy))
 	f.Server.WaitRun("r", "all run", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
 	assigned := f.PartitionsOn("r", "w0")
 	if len(assigned) == 0 {

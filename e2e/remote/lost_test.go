@@ -16,10 +16,16 @@ import (
 	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
-// TestLostUpload kills the node that stores the upload, after a result has replaced an item that shares its pack with the others.
+// TestLostUpload kills the only node that stores the upload, after a result has replaced an item that shares its pack with the others.
 func TestLostUpload(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, nobody)
+	setEligibility := func(flag string) {
+		for _, a := range s.Clients[1:] {
+			s.Servers[0].MustRun("node", "eligibility", flag, a.Name)
+		}
+	}
+	setEligibility("-disable") // so that they get no copy
 	dir, done := s.newDir(t, s.home), make(chan string, 1)
 	go func() {
 		stdout, stderr := s.shell(t, dir, `for i in {10..29}; do echo $i > $i.in; done
@@ -37,6 +43,7 @@ func TestLostUpload(t *testing.T) {
 			killed++
 		}
 	}
+	setEligibility("-enable")
 	harness.WriteFile(t, filepath.Join(dir, "killed"), "")
 	if got, want := <-done, "0\n40\n0\n"; got != want || killed != 1 {
 		t.Errorf("got %q after the loss of %d nodes, want %q after that of one", got, killed, want)

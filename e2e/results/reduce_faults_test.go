@@ -152,15 +152,17 @@ func TestReduceThroughFaults(t *testing.T) {
 	harness.WaitFor(t, name(index)+" is back", func() bool { return f.Node(name(index)).Status == sheaf.NodeReady })
 	for _, run := range []string{"drained", "restarted", "lost"} {
 		harness.WaitFor(t, "one output of the reduce of "+run+" is kept", func() bool {
-			n := 0
+			attempts := map[string]bool{} // both clients may have a copy
 			for _, a := range f.Clients {
 				kept, err := filepath.Glob(filepath.Join(a.DataDir, "client", "store", "runs", run, "out", "6.*"))
 				if err != nil {
 					t.Fatal(err)
 				}
-				n += len(kept)
+				for _, path := range kept {
+					attempts[filepath.Base(path)] = true
+				}
 			}
-			return n == 1
+			return len(attempts) == 1
 		})
 	}
 }

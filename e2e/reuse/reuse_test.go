@@ -158,6 +158,7 @@ func TestReuseOverNodes(t *testing.T) {
 		to = filepath.Join(f.Shared, "published-"+id)
 		return jobspec(t, fmt.Sprintf(`
 job "over" {
+  copies  = 1
   reuse   = true
   backups = false
   input "in" {

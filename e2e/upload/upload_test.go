@@ -2,9 +2,11 @@ package upload
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,7 +27,7 @@ func TestUploads(t *testing.T) {
 		run  func(*testing.T, *harness.Cluster)
 	}{
 		{"tree", testTree}, {"reuse", testReuse}, {"task files", testTaskFiles}, {"namespaces", testNamespaces},
-		{"corruption", testCorruption}, {"drain and loss", testDrainAndLoss},
+		{"corruption", testCorruption}, {"standing job", testStandingUpload}, {"drain and loss", testDrainAndLoss},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, c) })
 	}
@@ -161,37 +163,67 @@ func testNamespaces(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// findPack returns the client and the file with a pack of this content.
-func findPack(t *testing.T, c *harness.Cluster, content string) (*harness.Agent, string) {
+// findPacks returns the files with a pack of this content, by client.
+func findPacks(t *testing.T, c *harness.Cluster, content string) map[*harness.Agent]string {
 	t.Helper()
+	found := map[*harness.Agent]string{}
 	for _, a := range c.Clients {
 		files, _ := filepath.Glob(filepath.Join(a.DataDir, "client/store/runs/pack-*/out/*/pack/data"))
 		for _, name := range files {
 			if info, err := os.Stat(name); err == nil && info.Size() == int64(len(content)) && harness.ReadFile(t, name) == content {
-				return a, name
+				found[a] = name
 			}
 		}
 	}
-	t.Fatalf("got no pack with %q, want one", content)
-	return nil, ""
+	if len(found) == 0 {
+		t.Fatalf("got no pack with %q, want one", content)
+	}
+	return found
 }
 
 func testCorruption(t *testing.T, c *harness.Cluster) {
 	u, dir := newUser(t, c), harness.TempDir(t)
 	harness.WriteFile(t, filepath.Join(dir, "f"), "intact")
 	url := u.upload(dir).URL
-	_, name := findPack(t, c, "intact")
-	must(t, os.WriteFile(name, []byte("rotten"), 0o600))
+	c.WaitCopies()
+	for _, name := range findPacks(t, c, "intact") {
+		must(t, os.WriteFile(name, []byte("rotten"), 0o600))
+	}
 	u.fails(shellArgs(url, "cat f", "-retries", "0"), "is corrupt", "submit again")
 	harness.WaitFor(t, "the pack is sent again", func() bool { return u.upload(dir).SentPacks == 1 })
 	checkSameTree(u, dir, url)
+}
+
+// testStandingUpload: as soon as a standing job is stored, its upload survives the loss of either client.
+func testStandingUpload(t *testing.T, c *harness.Cluster) {
+	for _, victim := range c.Clients {
+		u, dir, name := newUser(t, c), harness.TempDir(t), "without-"+victim.Name
+		harness.WriteFile(t, filepath.Join(dir, "in", "f"), name)
+		harness.WriteFile(t, filepath.Join(dir, "job.hcl"), fmt.Sprintf(`job %q {
+  periodic { cron = "0 0 29 2 *" }
+  input "in" {
+    source = "in"
+    upload = true
+  }
+  shell = "cat in/f"
+}`, name))
+		u.MustRun(t, "job", "run", filepath.Join(dir, "job.hcl"))
+		victim.Kill()
+		u.MustRun(t, "standing", "start", "-id", name, name)
+		c.WaitSuccess(name)
+		if got := u.MustRun(t, "job", "logs", name); !strings.Contains(got, name) {
+			t.Errorf("got %q, want the uploaded file", got)
+		}
+		victim.Start()
+		c.WaitNodes()
+	}
 }
 
 func testDrainAndLoss(t *testing.T, c *harness.Cluster) {
 	u, moved, lost := newUser(t, c), harness.TempDir(t), harness.TempDir(t)
 	harness.WriteFile(t, filepath.Join(moved, "f"), "moved")
 	url := u.upload(moved).URL
-	drained, _ := findPack(t, c, "moved")
+	drained := slices.Collect(maps.Keys(findPacks(t, c, "moved")))[0]
 	u.MustRun(t, "node", "drain", drained.Name)
 	drained.Stop()
 	checkSameTree(u, moved, url)
@@ -202,8 +234,9 @@ func testDrainAndLoss(t *testing.T, c *harness.Cluster) {
 	harness.WriteFile(t, spec, fmt.Sprintf("job \"yearly\" {\n input \"in\" { source = %q }\n periodic { cron = \"0 0 29 2 *\" }\n"+
 		"shell = \"true\"\n}", url))
 	u.MustRun(t, "job", "run", spec)
-	_, name := findPack(t, c, "lost")
-	must(t, os.Remove(name))
+	for _, name := range findPacks(t, c, "lost") {
+		must(t, os.Remove(name))
+	}
 	u.fails(shellArgs(url, "cat f", "-retries", "0"), "submit again")
 	harness.WaitFor(t, "the standing job warns", func() bool {
 		return strings.Contains(u.MustRun(t, "standing", "status", "yearly"), "no run can start")

@@ -60,7 +60,7 @@ func (s shellBench) compareFast(ctx context.Context, c fastCase) (err error) {
 		w := c.work(dataset{name: fmt.Sprint("pair", i), tasks: s.scaled(c.tasks), files: c.files, size: c.size})
 		var pair [2]traffic
 		for _, k := range []int{i % 2, 1 - i%2} {
-			if pair[k], err = lans[k].measure(ctx, w); err != nil {
+			if pair[k], err = lans[k].measureAlone(ctx, w); err != nil {
 				return err
 			}
 		}

@@ -85,7 +85,8 @@ func (b *bench) fleet(ctx context.Context) error {
 func (s *simCluster) job(ctx context.Context, count int) (j sheaf.Job, err error) {
 	request := api.ParseRequest{HCL: fmt.Sprintf(`
 job "fleet" {
-  count = %d
+  count  = %d
+  copies = 1 # simulated clients store nothing
   task "wait" {
     driver = "mock"
   }

@@ -20,6 +20,7 @@ type dataset struct {
 	name               string // unique in a cluster
 	tasks, files, size int    // files is for each task
 	delay              string // begins each task
+	setting            string // of the job that prepares them for another
 }
 
 func (d dataset) bytes() int { return d.tasks * d.files * d.size }
@@ -46,7 +47,7 @@ func (d dataset) read() lanWork {
 }
 
 func (d dataset) pipeline() lanWork {
-	return lanWork{prepare: d.produce(""), run: d.consume("-next", "job://"+d.name+"/out")}
+	return lanWork{prepare: d.produce(d.setting), run: d.consume("-next", "job://"+d.name+"/out")}
 }
 
 func (d dataset) publish() lanWork {
@@ -56,7 +57,7 @@ func (d dataset) publish() lanWork {
 
 // model has two tasks for each slot read all files.
 func (d dataset) model(nodes int) lanWork {
-	return lanWork{prepare: d.produce(""), run: jobScript(d.name+"-use", fmt.Sprint("count = ", 2*nodeSlots*nodes),
+	return lanWork{prepare: d.produce(d.setting), run: jobScript(d.name+"-use", fmt.Sprint("count = ", 2*nodeSlots*nodes),
 		`input "in" {`, fmt.Sprintf(`source = "job://%s/out"`, d.name), "broadcast = true", "}",
 		fmt.Sprintf(`shell = "%stest $(cat in/* | wc -c) = %d"`, d.delay, d.bytes()))}
 }
@@ -71,6 +72,15 @@ type traffic struct {
 	seconds        float64
 	sent, received []float64 // bytes by host
 	betweenNodes   float64
+}
+
+// measureAlone also deletes all runs afterwards, so that their late copies do not slow the next work.
+func (l *lan) measureAlone(ctx context.Context, w lanWork) (traffic, error) {
+	t, err := l.measure(ctx, w)
+	if err == nil {
+		_, err = measureCommand(l.command(ctx, userHost, "$agent job list -q | xargs -rn1 $agent job delete"))
+	}
+	return t, err
 }
 
 func (l *lan) measure(ctx context.Context, w lanWork) (traffic, error) {

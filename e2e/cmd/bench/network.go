@@ -64,9 +64,9 @@ func (b *bench) network(ctx context.Context) error {
 }
 
 func (s shellBench) measureCluster(ctx context.Context, nodes int) (clusterTraffic, error) {
-	files := func(name string) dataset { return dataset{name, s.scaled(128), 1, 250_000, taskDelay} }
-	data, logs := files("data"), dataset{"logs", s.scaled(64), 1, 200_000, taskDelay}
-	model := dataset{"model", 1, 1, s.scaled(8_000_000), taskDelay}
+	files := func(name string) dataset { return dataset{name, s.scaled(128), 1, 250_000, taskDelay, oneCopy} }
+	data, logs := files("data"), dataset{"logs", s.scaled(64), 1, 200_000, taskDelay, ""}
+	model := dataset{"model", 1, 1, s.scaled(8_000_000), taskDelay, oneCopy} // as in Dask
 	c := clusterTraffic{nodes: nodes, dataBytes: float64(data.bytes()), modelBytes: float64(model.size), stdoutBytes: float64(logs.bytes())}
 	l, err := s.startLAN(ctx, "agent", nodes, linkRate)
 	if err != nil {
@@ -75,7 +75,7 @@ func (s shellBench) measureCluster(ctx context.Context, nodes int) (clusterTraff
 	defer l.stop()
 	measure := func(w lanWork) (t traffic) {
 		if err == nil {
-			t, err = l.measure(ctx, w)
+			t, err = l.measureAlone(ctx, w)
 		}
 		return t
 	}

@@ -85,6 +85,7 @@ func (p *process) runOutputs(ctx context.Context, count int, command string) (ti
 	if err != nil {
 		return 0, err
 	}
+	job.Copies = 1 // or the drain has nothing to move
 	job.Task.Resources.Disk = max(job.Task.Resources.Disk, sheaf.Size(2*pushedBytes/count))
 	job.Outputs = []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}
 	s, elapsed, err := p.runUntil(ctx, job, watchInterval, func(sheaf.RunSummary) bool { return false })

@@ -136,3 +136,18 @@ func (c *Cluster) Partition(run string, index int) sheaf.Partition {
 		return p, err
 	})
 }
+
+// WaitCopies waits until every finished run and every upload is on two clients.
+func (c *Cluster) WaitCopies() {
+	c.T.Helper()
+	for _, r := range c.Runs() {
+		WaitFor(c.T, string(r.ID)+" has two copies", func() bool {
+			s, err := c.Summary(string(r.ID))
+			return err == nil && (s.Copies == nil || s.Copies.Outputs == 0)
+		})
+	}
+	WaitFor(c.T, "nothing has only one copy", func() bool {
+		report := Query(c, "read the copies", func(ctx context.Context, a *Agent) (sheaf.CopyReport, error) { return a.API.Copies(ctx) })
+		return report.IsActive && len(report.Reasons) == 0
+	})
+}

@@ -41,6 +41,9 @@ const OutBlock = `output "out" {
     path = "/out"
   }`
 
+// OneCopy is the setting of a job whose outputs stay only on the clients that made them.
+const OneCopy = "copies = 1"
+
 // WaitForFile returns a script that waits for a file.
 func WaitForFile(gate string) string { return "while [ ! -e " + gate + " ]; do sleep 0.02; done" }
 
