@@ -122,7 +122,7 @@ func makeTargetParts(t *testing.T, target string) []string {
 // smokeParts returns all parts that the targets run, except those that take long at any scale: the benchmarks of other
 // packages, and the peers.
 func smokeParts(t *testing.T) []string {
-	long := strings.Fields("everyday peers large pipe previous images engines chains days compute width network direct fastlinks")
+	long := strings.Fields("everyday peers large pipe previous images engines chains days compute width network keep direct fastlinks")
 	return slices.DeleteFunc(append(makeTargetParts(t, "bench"), makeTargetParts(t, "bench-scale")...), func(name string) bool {
 		return slices.Contains(long, name) ||
 			slices.ContainsFunc(packageBenchmarks, func(u packageBenchmark) bool { return u.part == name })
