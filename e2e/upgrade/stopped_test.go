@@ -30,8 +30,8 @@ func (c *cluster) hasGatedStarted() bool {
 }
 
 // TestStoppedClusterOpens: this version starts on the data directories of a stopped cluster of each release. The runs in its snapshots
-// and logs keep their results, an unfinished run ends, and tokens and secrets still work. A snapshot that the release has saved can then
-// be restored, in that cluster and in a new one.
+// and logs keep their results and get second copies, an unfinished run ends, and tokens and secrets still work. A snapshot that the
+// release has saved can then be restored, in that cluster and in a new one.
 func TestStoppedClusterOpens(t *testing.T) {
 	eachRelease(t, func(t *testing.T, from *release) {
 		c := startCluster(t, from, 3, 2)
@@ -47,6 +47,13 @@ func TestStoppedClusterOpens(t *testing.T) {
 		harness.WriteFile(t, filepath.Join(c.Shared, "open"), "")
 		c.WaitSuccess("unfinished")
 		w.checkAll()
+		c.WaitCopies()
+		for _, a := range c.Clients {
+			a.Stop()
+			w.checkAll()
+			a.Start()
+			c.WaitNodes()
+		}
 		w.runEach("upgraded")
 		c.checkMemberPermissions(memberToken)
 		watchDigests(t, c, level.Newest).waitCompared()
