@@ -126,8 +126,9 @@ func (s shellBench) measureKeep(ctx context.Context, nodes int) error {
 	if two.betweenNodes < size {
 		return fmt.Errorf("got %.0f bytes between the nodes, want a copy of %.0f", two.betweenNodes, size)
 	}
-	s.add(Figure{Key: "keep", Name: name + "keep 32 MB on two nodes", Value: two.seconds, Unit: "s", Target: keepTargets[nodes], AtMost: true,
-		Limit: size / float64(nodes) / linkRate, LimitName: "an even share", Detail: "with " + oneCopy + ": " + formatAmount(one.seconds, "s")})
+	s.add(Figure{Key: "keep", Name: name + "keep 32 MB on two nodes", Value: two.seconds, Unit: "s", AtMost: true,
+		Target: keepTargets[nodes], Limit: size / float64(nodes) / linkRate, LimitName: "an even share",
+		Detail: "with " + oneCopy + ": " + formatAmount(one.seconds, "s")})
 	s.add(Figure{Key: "keep.bytes", Name: name + "bytes between nodes, in times the result", Value: two.betweenNodes / size, Unit: "x",
 		Target: 1.08 + 300/float64(d.size), AtMost: true})
 	return nil

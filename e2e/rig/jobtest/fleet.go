@@ -53,7 +53,8 @@ func (f *Fleet) Node(name string) sheaf.Node {
 func (f *Fleet) GatedJob(name string, n, held int, settings ...string) string {
 	return Jobspec(f.T, ShellJob(name, n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX -ge %d ]; then %s; fi
 echo "said by $SHEAF_PARTITION_INDEX"
-echo "written by $SHEAF_PARTITION_INDEX" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, held, WaitForFile(f.Gate())), strings.Join(settings, "\n")+`
+echo "written by $SHEAF_PARTITION_INDEX" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, held, WaitForFile(f.Gate())),
+		strings.Join(settings, "\n")+`
   backups = false
   input "in" {
     source = "file://`+f.Shared+`"
