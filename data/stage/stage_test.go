@@ -225,7 +225,7 @@ func TestWholeTreeIsOneMount(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "tree")
 	tree, err := (&Stager{Links: true}).Stage(context.Background(), dir, all[0], inputs)
 	must(t, err)
-	if got := fmt.Sprint(tree.Mounts); got != fmt.Sprintf("[{%s /in/one true false} {%s /in/two true false}]", one, two) {
+	if got := fmt.Sprint(tree.Mounts); got != fmt.Sprintf("[{%s /in/one true false []} {%s /in/two true false []}]", one, two) {
 		t.Errorf("got the mounts %s, want the originals, read-only", got)
 	}
 	must(t, tree.Verify())
