@@ -155,7 +155,7 @@ func (k *copyLoop) confirm(r *state.Run, s *copier.Step) bool {
 			return false
 		}
 		for _, e := range s.Checks[node] {
-			if m := c.lacking(r, e); m != nil {
+			if m := c.findMissing(r, e); m != nil {
 				k.missing(node, m)
 				return false
 			}
@@ -174,7 +174,7 @@ func (k *copyLoop) checkOutputs(s *stream) {
 		}
 		for _, e := range list {
 			s.down(func(c *client) {
-				if m := c.lacking(r, e); m != nil {
+				if m := c.findMissing(r, e); m != nil {
 					s.up(func(*leader) { k.missing(s.node, m) })
 				}
 			})

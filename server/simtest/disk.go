@@ -36,8 +36,8 @@ func (c *client) has(x execution, digest table.Digest) bool {
 	return digest == table.Digest{} || c.outputs[x] && !c.unsynced[x]
 }
 
-// lacking returns those of some outputs that are not here, or nil.
-func (c *client) lacking(r *state.Run, e *wire.Expected) *wire.Lacking {
+// findMissing returns those of some outputs that are not here, or nil.
+func (c *client) findMissing(r *state.Run, e *wire.Expected) *wire.Lacking {
 	m, digests := &wire.Lacking{Outputs: &wire.Executions{Run: e.Outputs.Run}}, e.Digests
 	for p, attempt := range e.Outputs.All() {
 		if !c.has(stored(r, p, attempt), table.Digest(digests)) {

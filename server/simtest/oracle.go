@@ -123,11 +123,11 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 			o.history.reset(b.RetryRun.Run, before, after)
 		case *fsm.Command_InvalidateOutput:
 			run := b.InvalidateOutput.Outputs.Run
-			was, is := before.Run(sheaf.RunID(run)), after.Run(sheaf.RunID(run))
-			if b.InvalidateOutput.Note && r.Partitions == 0 && was.Reduce.Done == is.Reduce.Done {
+			earlier, later := before.Run(sheaf.RunID(run)), after.Run(sheaf.RunID(run))
+			if b.InvalidateOutput.Note && r.Partitions == 0 && earlier.Reduce.Done == later.Reduce.Done {
 				break // nothing starts again
 			}
-			o.restarted(was, is)
+			o.restarted(earlier, later)
 			o.checkInvalidation(sheaf.RunID(run), before, after)
 			o.history.reset(run, before, after)
 			o.w.out.Invalidated += r.Partitions
