@@ -149,6 +149,9 @@ func (k *keeper) keepPartition(x *partitionDir) bool {
 	if k == nil || k.old == nil || len(x.files) < len(streams)+1 { // a long log is staged already
 		return false
 	}
+	if info, err := os.Lstat(k.root.Name() + "/" + partitionsDir + "/" + x.name); err != nil || !info.IsDir() { // it may be a link
+		return false
+	}
 	keys := make(map[string]uint64, len(x.files))
 	for name, f := range x.files {
 		name = partitionsDir + "/" + x.name + "/" + name
