@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/client/nodefiles"
+	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -33,7 +34,7 @@ func (n *Nodes) CheckTraces(ctx context.Context, req *wire.CheckTracesRequest) (
 		traces.Add(trace)
 	}
 	for _, run := range req.GetRuns() {
-		traced, err := s.addTraces(ctx, &traces, sheaf.RunID(run))
+		traced, err := s.addTraces(ctx, &traces, sheaf.RunID(run), req.GetSkip())
 		if err != nil {
 			return nil, toStatus(err)
 		}
@@ -50,13 +51,23 @@ func (n *Nodes) CheckTraces(ctx context.Context, req *wire.CheckTracesRequest) (
 }
 
 // addTraces adds the traces of a run, and reports whether each task that has succeeded has one.
-func (s *Source) addTraces(ctx context.Context, traces *nodefiles.Traces, run sheaf.RunID) (traced bool, err error) {
+func (s *Source) addTraces(ctx context.Context, traces *nodefiles.Traces, run sheaf.RunID, skip []*wire.Executions,
+) (traced bool, err error) {
 	st, err := s.run(run)
 	if err != nil {
 		return false, err
 	}
+	isSkipped := map[store.Key]bool{}
+	for _, e := range skip {
+		if e.GetRun() != string(run) || !e.IsEven() {
+			continue
+		}
+		for partition, attempt := range e.All() {
+			isSkipped[store.Key{Partition: partition, Attempt: attempt}] = true
+		}
+	}
 	traced = true
-	err = st.VisitTraces(func(trace []byte) error {
+	err = st.VisitTraces(func(k store.Key) bool { return isSkipped[k] }, func(trace []byte) error {
 		traced = traces.Add(trace) && traced
 		return ctx.Err()
 	})

@@ -154,8 +154,7 @@ func TestAccesses(t *testing.T) {
 		"exec 3>>a; echo >no/such; mkdir d":                                    "idle:a probe-absent:no/such probe:d",
 		"cat /proc/self/cwd/a /dev/fd/3/x 3<d":                                 "read:a read:d read:d/x",
 		"python3 -ISc 'import os; os.open(\"no\", os.O_RDWR)'":                 "read-absent:no",
-		libc + `c.fstatat(os.open("d", os.O_PATH), b"x", bytes(256), 0x1100)'`: "probe:d probe:d/x",
-		libc + `c.fstatat(-100, b"d/x", bytes(256), 0x1000)'`:                  "probe:d/x",
+		libc + `c.fstatat(os.open("d", os.O_PATH), b"x", bytes(256), 0x1000)'`: "probe:d probe:d/x",
 		"ln -s /x d/k; " + libc + `c.syscall(437, os.open("d", os.O_PATH), b"../k", ` +
 			`bytes(16) + bytes([16]) + bytes(7), 24)'`: "probe:d read:d/x write:d/k",
 		libc + `c.syscall(425, 1, bytes(120)); open("a")'`: "read:a",

@@ -1,6 +1,7 @@
 package outputs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -32,8 +34,14 @@ func (f *GapFinder) CheckTraces(ctx context.Context, all []*state.Run) (differen
 	job, borrowed := traceJob(all[0].Job), f.transientNodes(all[0].Job.Namespace)
 	hosts := slices.Sorted(maps.Keys(borrowed))
 	requests := map[uint32]*wire.CheckTracesRequest{}
-	for number, runs := range f.runsByNode(ctx, all) {
-		requests[number] = &wire.CheckTracesRequest{Runs: runs, JobJson: job, Hosts: hosts}
+	for _, run := range all {
+		for number, skip := range f.comparers(ctx, run) {
+			if requests[number] == nil {
+				requests[number] = &wire.CheckTracesRequest{JobJson: job, Hosts: hosts}
+			}
+			req := requests[number]
+			req.Runs, req.Skip = append(req.Runs, string(run.ID)), append(req.Skip, skip)
+		}
 	}
 	replies := f.checkNodes(ctx, requests)
 	replies = append(replies, f.checkNodes(ctx, forwardTraces(replies, borrowed, job))...)
@@ -115,19 +123,33 @@ func (f *GapFinder) CheckRegion(ctx context.Context, region string, runs []*stat
 	return reply
 }
 
-// runsByNode returns runs by the numbers of this region's nodes that keep their records and respond.
-func (f *GapFinder) runsByNode(ctx context.Context, all []*state.Run) map[uint32][]string {
-	runs := map[uint32][]string{}
-	for _, run := range all {
-		errs := f.queryNodes(ctx, run).errs
-		for _, c := range run.NodeCounts() {
-			isAsked := c.Committed > 0 || c.Copies > 0 && len(errs) > 0
-			if isAsked && errs[c.Node] == nil && f.Snapshot.NodeByNumber(c.Node).Remote == "" {
-				runs[c.Node] = append(runs[c.Node], string(run.ID))
-			}
-		}
+// comparers returns the nodes of this region that compare the traces of a run, by their numbers, and the copies that each leaves out. Of
+// two holders that respond, the one that has run the task has the files to compare with.
+func (f *GapFinder) comparers(ctx context.Context, run *state.Run) map[uint32]*wire.Executions {
+	errs, skips, isAsked := f.queryNodes(ctx, run).errs, map[uint32]*wire.Executions{}, map[uint32]bool{}
+	hasCopies := false
+	for _, c := range run.NodeCounts() {
+		skips[c.Node], hasCopies = &wire.Executions{Run: string(run.ID)}, hasCopies || c.Copies > 0
+		isAsked[c.Node] = c.Committed > 0
 	}
-	return runs
+	for h := range run.Holdings(table.Search{SkipsSucceeded: !hasCopies, Match: func(h table.Holders) bool { return h.Copy != 0 }}) {
+		if h.Partition == state.MergedManifest || run.IsReduce(h.Partition) {
+			continue
+		}
+		holders := h.Holders()
+		node := cmp.Or(holders.RanOn(), holders.Node)
+		if n := f.Snapshot.NodeByNumber(node); errs[node] != nil || n == nil || n.Status != sheaf.NodeReady {
+			node = holders.Other(node)
+		}
+		attempt, _ := h.Content()
+		isAsked[node] = true
+		skips[holders.Other(node)].Add(h.Partition, attempt)
+	}
+	maps.DeleteFunc(skips, func(number uint32, _ *wire.Executions) bool {
+		n := f.Snapshot.NodeByNumber(number)
+		return !isAsked[number] || errs[number] != nil || n == nil || n.Status == sheaf.NodeDown || n.Remote != ""
+	})
+	return skips
 }
 
 // traceJob returns the part of a job that a node needs to compare its traces.

@@ -16,8 +16,8 @@ func (r *Run) Trace(k Key) ([]byte, error) {
 }
 
 // VisitTraces calls visit with the trace of each attempt that has succeeded, which is empty if it has none. Corrupt records are left out:
-// that is reported when their outputs are read.
-func (r *Run) VisitTraces(visit func(trace []byte) error) error {
+// that is reported when their outputs are read. skips may be nil.
+func (r *Run) VisitTraces(skips func(Key) bool, visit func(trace []byte) error) error {
 	end, err := r.indexEnd()
 	rd := r.reader()
 	defer rd.close()
@@ -29,7 +29,7 @@ func (r *Run) VisitTraces(visit func(trace []byte) error) error {
 				continue
 			}
 			err = walkChain(rd, page[i], first+i, func(_ loc, d *decodedRecord, _ recordHeader) (bool, error) {
-				if d.rec.Outcome != sheaf.OutcomeSucceeded {
+				if d.rec.Outcome != sheaf.OutcomeSucceeded || skips != nil && skips(Key{d.rec.Partition, d.rec.Attempt}) {
 					return true, nil
 				}
 				trace, err := r.traces.read(Key{d.rec.Partition, d.rec.Attempt})

@@ -15,7 +15,7 @@ func TestVisitTraces(t *testing.T) {
 	defer func() { must(t, s.Close()) }()
 	r := run(t, s)
 	visit := func() (traces []string) {
-		must(t, r.VisitTraces(func(trace []byte) error {
+		must(t, r.VisitTraces(nil, func(trace []byte) error {
 			traces = append(traces, string(trace))
 			return nil
 		}))
@@ -40,7 +40,7 @@ func TestVisitTraces(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	stop, calls := errors.New("stop"), 0
-	if err := r.VisitTraces(func([]byte) error { calls++; return stop }); !errors.Is(err, stop) || calls != 1 {
+	if err := r.VisitTraces(nil, func([]byte) error { calls++; return stop }); !errors.Is(err, stop) || calls != 1 {
 		t.Errorf("got %v after %d calls, want the error of the first", err, calls)
 	}
 }

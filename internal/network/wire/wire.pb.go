@@ -7365,6 +7365,7 @@ type CheckTracesRequest struct {
 	JobJson       []byte                 `protobuf:"bytes,2,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"` // without the content of its files
 	Hosts         []string               `protobuf:"bytes,3,rep,name=hosts,proto3" json:"hosts,omitempty"`                    // the traces of these machines are returned, and not compared
 	Traces        [][]byte               `protobuf:"bytes,4,rep,name=traces,proto3" json:"traces,omitempty"`                  // that another node has returned
+	Skip          []*Executions          `protobuf:"bytes,5,rep,name=skip,proto3" json:"skip,omitempty"`                      // copies whose traces their other holder compares
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7423,6 +7424,13 @@ func (x *CheckTracesRequest) GetHosts() []string {
 func (x *CheckTracesRequest) GetTraces() [][]byte {
 	if x != nil {
 		return x.Traces
+	}
+	return nil
+}
+
+func (x *CheckTracesRequest) GetSkip() []*Executions {
+	if x != nil {
+		return x.Skip
 	}
 	return nil
 }
@@ -10523,12 +10531,13 @@ const file_wire_proto_rawDesc = "" +
 	"\x06stdout\x18\x03 \x03(\x04R\x06stdout\x12\x16\n" +
 	"\x06stderr\x18\x04 \x03(\x04R\x06stderr\x12\x1d\n" +
 	"\n" +
-	"left_files\x18\x05 \x01(\bR\tleftFiles\"q\n" +
+	"left_files\x18\x05 \x01(\bR\tleftFiles\"\xa0\x01\n" +
 	"\x12CheckTracesRequest\x12\x12\n" +
 	"\x04runs\x18\x01 \x03(\tR\x04runs\x12\x19\n" +
 	"\bjob_json\x18\x02 \x01(\fR\ajobJson\x12\x14\n" +
 	"\x05hosts\x18\x03 \x03(\tR\x05hosts\x12\x16\n" +
-	"\x06traces\x18\x04 \x03(\fR\x06traces\"5\n" +
+	"\x06traces\x18\x04 \x03(\fR\x06traces\x12-\n" +
+	"\x04skip\x18\x05 \x03(\v2\x19.sheaf.wire.v1.ExecutionsR\x04skip\"5\n" +
 	"\tHostTrace\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
 	"\x05trace\x18\x02 \x01(\fR\x05trace\"\xbd\x01\n" +
@@ -11000,120 +11009,121 @@ var file_wire_proto_depIdxs = []int32{
 	2,   // 73: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
 	74,  // 74: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
 	84,  // 75: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
-	90,  // 76: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
-	95,  // 77: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
-	4,   // 78: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
-	7,   // 79: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
-	92,  // 80: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
-	106, // 81: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
-	107, // 82: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
-	108, // 83: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
-	117, // 84: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
-	118, // 85: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
-	119, // 86: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
-	120, // 87: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
-	80,  // 88: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
-	92,  // 89: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
-	0,   // 90: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
-	8,   // 91: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 92: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
-	42,  // 93: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
-	45,  // 94: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
-	52,  // 95: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
-	59,  // 96: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
-	61,  // 97: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
-	64,  // 98: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
-	66,  // 99: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
-	68,  // 100: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
-	70,  // 101: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
-	56,  // 102: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
-	54,  // 103: sheaf.wire.v1.Servers.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
-	72,  // 104: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
-	78,  // 105: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
-	80,  // 106: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
-	82,  // 107: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
-	87,  // 108: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
-	85,  // 109: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
-	92,  // 110: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
-	94,  // 111: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
-	76,  // 112: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
-	75,  // 113: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
-	101, // 114: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
-	97,  // 115: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
-	99,  // 116: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
-	89,  // 117: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
-	103, // 118: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
-	105, // 119: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
-	110, // 120: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
-	48,  // 121: sheaf.wire.v1.Nodes.Place:input_type -> sheaf.wire.v1.PlaceRequest
-	50,  // 122: sheaf.wire.v1.Nodes.Probe:input_type -> sheaf.wire.v1.ProbeRequest
-	54,  // 123: sheaf.wire.v1.Nodes.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
-	14,  // 124: sheaf.wire.v1.Nodes.Pull:input_type -> sheaf.wire.v1.PullRequest
-	33,  // 125: sheaf.wire.v1.Nodes.Check:input_type -> sheaf.wire.v1.Expected
-	111, // 126: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
-	113, // 127: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
-	115, // 128: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
-	121, // 129: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
-	8,   // 130: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 131: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
-	123, // 132: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
-	124, // 133: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	76,  // 134: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
-	54,  // 135: sheaf.wire.v1.Regions.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
-	125, // 136: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	126, // 137: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	9,   // 138: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	30,  // 139: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	44,  // 140: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	40,  // 141: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	53,  // 142: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	60,  // 143: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	62,  // 144: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	65,  // 145: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
-	67,  // 146: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
-	69,  // 147: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
-	71,  // 148: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
-	58,  // 149: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
-	93,  // 150: sheaf.wire.v1.Servers.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
-	73,  // 151: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	79,  // 152: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	81,  // 153: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	83,  // 154: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	88,  // 155: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	86,  // 156: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	93,  // 157: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	96,  // 158: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	77,  // 159: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	96,  // 160: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
-	102, // 161: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
-	98,  // 162: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
-	100, // 163: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
-	91,  // 164: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
-	104, // 165: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
-	109, // 166: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
-	93,  // 167: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
-	49,  // 168: sheaf.wire.v1.Nodes.Place:output_type -> sheaf.wire.v1.PlaceReply
-	51,  // 169: sheaf.wire.v1.Nodes.Probe:output_type -> sheaf.wire.v1.ProbeReply
-	93,  // 170: sheaf.wire.v1.Nodes.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
-	93,  // 171: sheaf.wire.v1.Nodes.Pull:output_type -> sheaf.wire.v1.FilePiece
-	11,  // 172: sheaf.wire.v1.Nodes.Check:output_type -> sheaf.wire.v1.Lacking
-	112, // 173: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	114, // 174: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	116, // 175: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	122, // 176: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	9,   // 177: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	30,  // 178: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	42,  // 179: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	42,  // 180: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	77,  // 181: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
-	93,  // 182: sheaf.wire.v1.Regions.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
-	81,  // 183: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	93,  // 184: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	138, // [138:185] is the sub-list for method output_type
-	91,  // [91:138] is the sub-list for method input_type
-	91,  // [91:91] is the sub-list for extension type_name
-	91,  // [91:91] is the sub-list for extension extendee
-	0,   // [0:91] is the sub-list for field type_name
+	3,   // 76: sheaf.wire.v1.CheckTracesRequest.skip:type_name -> sheaf.wire.v1.Executions
+	90,  // 77: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
+	95,  // 78: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
+	4,   // 79: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
+	7,   // 80: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
+	92,  // 81: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
+	106, // 82: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
+	107, // 83: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
+	108, // 84: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
+	117, // 85: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
+	118, // 86: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
+	119, // 87: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
+	120, // 88: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
+	80,  // 89: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
+	92,  // 90: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
+	0,   // 91: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
+	8,   // 92: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 93: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
+	42,  // 94: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
+	45,  // 95: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
+	52,  // 96: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
+	59,  // 97: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
+	61,  // 98: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
+	64,  // 99: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
+	66,  // 100: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
+	68,  // 101: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
+	70,  // 102: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
+	56,  // 103: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
+	54,  // 104: sheaf.wire.v1.Servers.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
+	72,  // 105: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
+	78,  // 106: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
+	80,  // 107: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
+	82,  // 108: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
+	87,  // 109: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
+	85,  // 110: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
+	92,  // 111: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
+	94,  // 112: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
+	76,  // 113: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
+	75,  // 114: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
+	101, // 115: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
+	97,  // 116: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
+	99,  // 117: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
+	89,  // 118: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
+	103, // 119: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
+	105, // 120: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
+	110, // 121: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
+	48,  // 122: sheaf.wire.v1.Nodes.Place:input_type -> sheaf.wire.v1.PlaceRequest
+	50,  // 123: sheaf.wire.v1.Nodes.Probe:input_type -> sheaf.wire.v1.ProbeRequest
+	54,  // 124: sheaf.wire.v1.Nodes.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
+	14,  // 125: sheaf.wire.v1.Nodes.Pull:input_type -> sheaf.wire.v1.PullRequest
+	33,  // 126: sheaf.wire.v1.Nodes.Check:input_type -> sheaf.wire.v1.Expected
+	111, // 127: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
+	113, // 128: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
+	115, // 129: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
+	121, // 130: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
+	8,   // 131: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 132: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
+	123, // 133: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
+	124, // 134: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
+	76,  // 135: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	54,  // 136: sheaf.wire.v1.Regions.ReadFromHome:input_type -> sheaf.wire.v1.HomeInput
+	125, // 137: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	126, // 138: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	9,   // 139: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	30,  // 140: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	44,  // 141: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	40,  // 142: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	53,  // 143: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	60,  // 144: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	62,  // 145: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	65,  // 146: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
+	67,  // 147: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
+	69,  // 148: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
+	71,  // 149: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
+	58,  // 150: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
+	93,  // 151: sheaf.wire.v1.Servers.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
+	73,  // 152: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	79,  // 153: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	81,  // 154: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	83,  // 155: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	88,  // 156: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	86,  // 157: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	93,  // 158: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	96,  // 159: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	77,  // 160: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	96,  // 161: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
+	102, // 162: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
+	98,  // 163: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
+	100, // 164: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
+	91,  // 165: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
+	104, // 166: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
+	109, // 167: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
+	93,  // 168: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
+	49,  // 169: sheaf.wire.v1.Nodes.Place:output_type -> sheaf.wire.v1.PlaceReply
+	51,  // 170: sheaf.wire.v1.Nodes.Probe:output_type -> sheaf.wire.v1.ProbeReply
+	93,  // 171: sheaf.wire.v1.Nodes.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
+	93,  // 172: sheaf.wire.v1.Nodes.Pull:output_type -> sheaf.wire.v1.FilePiece
+	11,  // 173: sheaf.wire.v1.Nodes.Check:output_type -> sheaf.wire.v1.Lacking
+	112, // 174: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	114, // 175: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	116, // 176: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	122, // 177: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	9,   // 178: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	30,  // 179: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	42,  // 180: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	42,  // 181: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	77,  // 182: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	93,  // 183: sheaf.wire.v1.Regions.ReadFromHome:output_type -> sheaf.wire.v1.FilePiece
+	81,  // 184: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	93,  // 185: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	139, // [139:186] is the sub-list for method output_type
+	92,  // [92:139] is the sub-list for method input_type
+	92,  // [92:92] is the sub-list for extension type_name
+	92,  // [92:92] is the sub-list for extension extendee
+	0,   // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }
