@@ -68,15 +68,14 @@ func (d *runData) ensureInputs() *inputs {
 // minBoundSize is the size from which mounting a file costs much less than copying it.
 const minBoundSize = 8 << 20
 
-// bindFrom returns [stage.Stager.BindFrom] for an attempt. Without root, a mount needs a user namespace, in which some programs fail, and
-// the task can no longer change its input. So a second attempt gets copies.
+// bindFrom returns [stage.Stager.BindFrom] for an attempt. Without root, a mount needs a user namespace, in which some programs fail. And
+// no daemon can read a mounted file. So a second attempt gets copies or links.
 func (d *runData) bindFrom(attempt uint32) int64 {
 	if d.spec.GetShare() {
 		attempt = wire.AtHome(attempt)
 	}
 	t := &d.job.Task
-	if !d.driver.Binds || t.Worker != nil || t.Workspace != nil || hasNestedInputs(d.job) ||
-		d.driver.HostPaths && wire.AttemptCount(attempt) > 1 {
+	if !d.driver.Binds || t.Worker != nil || t.Workspace != nil || hasNestedInputs(d.job) || wire.AttemptCount(attempt) > 1 {
 		return 0
 	}
 	return minBoundSize

@@ -50,7 +50,7 @@ func loaderMounts(mounts []*driverpb.Mount) (list []loader.Mount) {
 }
 
 // openedOutside is the error of a task that has passed the path of a mounted file to a process outside its namespace, such as a daemon.
-const openedOutside = "a process outside the task has opened a large input, which only the task's own processes can read; a retry gets a copy"
+const openedOutside = "a process without the task's mounts has opened a large input, and cannot have read it; a retry needs no mounts"
 
 // watchOutside returns a function that reports whether anybody has opened the files under the mounts since.
 func watchOutside(mounts []loader.Mount) (wasOpened func() bool) {

@@ -46,7 +46,7 @@ type child struct {
 
 	environments     []string // linked into dir
 	toLoad           []loader.Mount
-	wasOpenedOutside func() bool // nil without a loader
+	wasOpenedOutside func() bool // nil unless files are mounted
 
 	finished chan struct{} // releases the thread that forked it; nil if that is the slot's
 }
@@ -126,16 +126,22 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	if err := t.limitGroup(e.start); err != nil {
 		return nil, err
 	}
+	bound := loaderMounts(e.start.GetMounts())
+	if len(bound) > 0 { // while paths refer to the host
+		c.wasOpenedOutside = watchOutside(bound)
+	}
 	files, err := t.openFilesystem(e.start, cfg.WorkDir)
 	if err != nil {
+		c.finish(&driverpb.Exited{NotStarted: true})
 		return nil, err
 	}
 	defer files.close()
 	c.dir, c.workDir = files.dir, files.workDir
 	if t.hostNS < 0 {
-		c.toLoad = loaderMounts(e.start.GetMounts())
+		c.toLoad = bound
 	}
 	if err := c.openPipes(); err != nil {
+		c.finish(&driverpb.Exited{NotStarted: true})
 		return nil, err
 	}
 	stdout, stderr := logs.Or(c.writers[0], c.writers[1])
@@ -317,7 +323,6 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *localexec.Shell,
 	}
 	argv := append([]string{cfg.Command}, cfg.Args...)
 	if len(c.toLoad) > 0 {
-		c.wasOpenedOutside = watchOutside(c.toLoad)
 		program, argv = loader.Path, loader.Command(c.toLoad, program, argv, attr)
 	}
 	c.pid, err = syscall.ForkExec(program, argv, attr)
