@@ -184,8 +184,8 @@ func (w *endedWriter) send(ctx context.Context, snap *state.Snapshot, run *state
 		}
 		if w.logs && p.Node != "" {
 			producerRun, index := producer(run, p)
-			refs = append(refs, outputs.RecordRef{Node: p.Node, Copy: p.Copy, Run: producerRun, Partition: index, Attempt: p.Attempt, Tag: k,
-				Optional: p.State == sheaf.PartitionFailed}) // a failed partition is not run again when its node is lost
+			refs = append(refs, outputs.RecordRef{Node: p.Node, Copy: p.Copy, Run: producerRun, Partition: index, Attempt: p.Attempt,
+				Tag: k, Optional: p.State == sheaf.PartitionFailed}) // a failed partition is not run again when its node is lost
 		}
 	}
 	written, size := 0, 0

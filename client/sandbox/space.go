@@ -242,8 +242,8 @@ func (s *Space) mountInputs(mounts []stage.Mount) {
 		for _, f := range m.Files {
 			files = append(files, &driverpb.BoundFile{Source: []byte(f.Host), Name: []byte(f.Name)})
 		}
-		s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks, Files: files,
-			Owned: sheaf.PathWithin(m.Host, filepath.Join(s.dir, gatheredDir))})
+		s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks,
+			Files: files, Owned: sheaf.PathWithin(m.Host, filepath.Join(s.dir, gatheredDir))})
 	}
 }
 

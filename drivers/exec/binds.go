@@ -100,6 +100,7 @@ func holdFile(source, target string) (int, error) {
 	if st := (unix.Stat_t{}); unix.Fstat(file, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
 		return -1, mount.ReplacedError(source)
 	}
-	fd, _, err := mount.Hold(&driverpb.Mount{Source: "/proc/self/fd/" + strconv.Itoa(file), Target: target, ReadOnly: true}, mount.WithoutBelow)
+	fd, _, err := mount.Hold(&driverpb.Mount{Source: "/proc/self/fd/" + strconv.Itoa(file), Target: target, ReadOnly: true},
+		mount.WithoutBelow)
 	return fd, err
 }

@@ -39,7 +39,8 @@ type Resident struct {
 // StartResident starts a command with the limits of an execution. It calls the command's Finish in any case.
 func (d *Driver) StartResident(command *Command, start *driverpb.Start) (*Resident, error) {
 	r := &Resident{Ended: make(chan struct{}), Result: &driverpb.Exited{ExitCode: -1}}
-	cmd := &osexec.Cmd{Path: command.Argv[0], Args: command.Argv, Env: command.Env, Dir: "/", SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
+	cmd := &osexec.Cmd{Path: command.Argv[0], Args: command.Argv, Env: command.Env, Dir: "/",
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	var wait func() error
 	err := r.createGroup(d, start)
 	if err == nil {

@@ -22,7 +22,8 @@ type context struct {
 
 func newContext(r *run, s Settings) (context, error) {
 	d, err := openDisk(s)
-	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, oldDir: s.OldDir, hasLoader: s.HasLoader, withSystem: s.System, withConnections: s.Connections}
+	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, oldDir: s.OldDir,
+		hasLoader: s.HasLoader, withSystem: s.System, withConnections: s.Connections}
 	for _, dir := range filepath.SplitList(s.Path) {
 		c.searchDirs = append(c.searchDirs, filepath.Clean(dir))
 	}

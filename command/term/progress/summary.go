@@ -67,7 +67,8 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 	printEach(w, "warning:", s.Warnings...)
 	if s.Unreached > 0 {
 		fmt.Fprintf(w, "warning: the result is incomplete: %s lost or on nodes that are down\n", phrase.Count(s.Unreached, "output"))
-		fmt.Fprintf(w, "  start the nodes that are down, or make the outputs again: agent job retry -lost %s\n", cmp.Or(runArgs, string(s.ID)))
+		fmt.Fprintf(w, "  start the nodes that are down, or make the outputs again: agent job retry -lost %s\n",
+			cmp.Or(runArgs, string(s.ID)))
 	}
 	PrintLogGaps(w, s)
 	if s.LeftFiles && s.Status == sheaf.RunSucceeded {

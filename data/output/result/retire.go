@@ -97,7 +97,8 @@ func (d *destination) retireFailed(ctx context.Context, old *priorResult, to str
 	return d.retire(ctx, failed, to, false)
 }
 
-// eachFile calls fn for the listed files that exist and are not kept, and leaveDir after the last file of each directory. It follows no links.
+// eachFile calls fn for the listed files that exist and are not kept, and leaveDir after the last file of each directory. It follows
+// no links.
 func (d *destination) eachFile(old *priorResult, leaveDir func(dir string), fn func(listedFile) error) error {
 	var dir *os.Root // nil if it is gone
 	current := ""

@@ -61,11 +61,12 @@ func init() {
 		syscall.Exit(0)
 	}
 	header, none := [2]uint32{capabilityVersion}, [6]uint32{}
-	if _, _, errno := syscall.RawSyscall(syscall.SYS_CAPSET, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(&none)), 0); errno != 0 {
+	_, _, errno := syscall.RawSyscall(syscall.SYS_CAPSET, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(&none)), 0)
+	if errno != 0 {
 		check("drop capabilities", errno)
 	}
 	err := syscall.Exec(args[1], args[2:], env[1:])
-	if err == syscall.ENOEXEC { //nolint:errorlint // see the imports; shells run such scripts themselves
+	if err == syscall.ENOEXEC { // shells run such scripts themselves
 		err = syscall.Exec("/bin/sh", append([]string{"sh", args[1]}, args[3:]...), env[1:])
 	}
 	check("start "+args[1], err)

@@ -106,7 +106,8 @@ func (p *pass) visitActive() {
 		p.forget(id)
 	}
 	slices.SortFunc(list, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.why, b.why), cmp.Compare(p.peek(a.ID).servedMs, p.peek(b.ID).servedMs), cmp.Compare(a.Created, b.Created))
+		return cmp.Or(cmp.Compare(a.why, b.why), cmp.Compare(p.peek(a.ID).servedMs, p.peek(b.ID).servedMs),
+			cmp.Compare(a.Created, b.Created))
 	})
 	for _, r := range list {
 		switch {

@@ -70,7 +70,8 @@ func (p *pass) choose(r *state.Run, t task, why purpose) choice {
 		if in := &p.trafficOf(n.ID).in; rank < bestRankSeen || !p.hasSlot(in, why) {
 			continue
 		}
-		if best == nil || cmp.Or(p.trafficOf(best.ID).in.all-p.trafficOf(n.ID).in.all, cmp.Compare(n.Resources.Disk, best.Resources.Disk)) > 0 {
+		if best == nil ||
+			cmp.Or(p.trafficOf(best.ID).in.all-p.trafficOf(n.ID).in.all, cmp.Compare(n.Resources.Disk, best.Resources.Disk)) > 0 {
 			best = n
 		}
 		if candidates++; candidates >= maxCandidates && rank == bestRank {

@@ -184,7 +184,8 @@ func (e *Evaluator) askForDisk(snap *state.Snapshot, job *sheaf.Job, x scheduler
 		}
 		for _, id := range reason.Nodes {
 			n := snap.Node(id)
-			if n != nil && n.IsLasting() && level.ForNode(n.Attributes) >= level.Copies && (best == nil || n.Resources.Disk > best.Resources.Disk) {
+			if n != nil && n.IsLasting() && level.ForNode(n.Attributes) >= level.Copies &&
+				(best == nil || n.Resources.Disk > best.Resources.Disk) {
 				best = n
 			}
 		}
