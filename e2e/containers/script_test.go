@@ -95,6 +95,8 @@ func (l *launcher) commands(t *testing.T) map[string]func(*testscript.TestScript
 		"thumbnail":  positive(checkThumbnails),
 		// interrupt SIGNAL ARGS signals the agent's group once two tasks run `sleep $SECONDS`, and waits until all is gone.
 		"interrupt": positive(l.interrupt),
+		// nothing-left checks that the script's commands have left no process, container or scratch directory.
+		"nothing-left": positive(l.checkNothingLeft),
 		// push NAME VERSION pushes an image, and build NAME VERSION gives the engine one that no registry has.
 		"push": positive(func(_ *testscript.TestScript, args []string) {
 			push(t, args[0], containerdtest.Build(t, box(t, args[1])))
@@ -178,6 +180,25 @@ func (l *launcher) interrupt(ts *testscript.TestScript, args []string) {
 	}
 	if !harness.Eventually(harness.Timeout, func() bool { return countProcesses(sleeper(ts)) == 0 && l.containersIn(ts) == "" }) {
 		ts.Fatalf("got %d tasks and the containers %s, want none", countProcesses(sleeper(ts)), l.containersIn(ts))
+	}
+}
+
+func (l *launcher) checkNothingLeft(ts *testscript.TestScript, _ []string) {
+	home := ts.Getenv("HOME")
+	count := func() (n int) { // a container's mounts name the scratch space
+		paths, _ := filepath.Glob("/proc/[0-9]*/mountinfo")
+		for _, path := range paths {
+			if mounts, _ := os.ReadFile(path); bytes.Contains(mounts, []byte(home+"/sheaf-")) {
+				n++
+			}
+		}
+		return n + countProcesses([]byte(home))
+	}
+	if !harness.Eventually(harness.Timeout, func() bool { return count() == 0 && l.containersIn(ts) == "" }) {
+		ts.Fatalf("got %d processes and the containers %s, want none", count(), l.containersIn(ts))
+	}
+	if left, _ := filepath.Glob(home + "/sheaf-*"); len(left) > 0 {
+		ts.Fatalf("got %q, want no scratch space", left)
 	}
 }
 

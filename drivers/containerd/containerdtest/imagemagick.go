@@ -22,12 +22,12 @@ func ImageMagick(t testing.TB) Image {
 	image.Ref = "sheaf.test/imagemagick:1"
 	image.Entrypoint = []string{"false"} // public images have one too, which jobs must replace
 	image.Links["bin/mogrify"] = mogrify
-	image.addPrograms(t, []string{mogrify, coder[0]}, strings.TrimSuffix(coder[0], "so")+"la")
+	image.AddPrograms(t, []string{mogrify, coder[0]}, strings.TrimSuffix(coder[0], "so")+"la")
 	return image
 }
 
-// addPrograms copies at least two programs of this machine with their libraries, and other files, to the same paths in an image.
-func (image Image) addPrograms(t testing.TB, programs []string, others ...string) {
+// AddPrograms copies at least two programs of this machine with their libraries, and other files, to the same paths in an image.
+func (image Image) AddPrograms(t testing.TB, programs []string, others ...string) {
 	t.Helper()
 	libraries, err := exec.Command("ldd", programs...).Output()
 	if err != nil {

@@ -16,6 +16,6 @@ func Python(t testing.TB) Image {
 	image.Ref, image.Links["bin/python3"] = "sheaf.test/python:1", python
 	library := "/usr/lib/" + filepath.Base(python)
 	modules, _ := filepath.Glob(library + "/encodings/*.py") // the pattern is valid
-	image.addPrograms(t, []string{python, "/bin/bash"}, append(modules, library+"/os.py")...)
+	image.AddPrograms(t, []string{python, "/bin/bash"}, append(modules, library+"/os.py")...)
 	return image
 }
