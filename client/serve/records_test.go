@@ -112,7 +112,7 @@ func TestLongManifests(t *testing.T) {
 }
 
 // serveStore serves a store as a node does, in plain text.
-func serveStore(t *testing.T, st *store.Store) wire.NodesClient {
+func serveStore(t *testing.T, st *store.Store, changes ...func(*serve.Source)) wire.NodesClient {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -123,12 +123,16 @@ func serveStore(t *testing.T, st *store.Store) wire.NodesClient {
 	muxed := make(chan error, 1)
 	go func() { muxed <- mux.Run(ctx) }()
 	nodes := &serve.Nodes{}
-	nodes.Open(serve.Source{
+	source := serve.Source{
 		Store: st, Keys: &datatoken.Keys{},
 		Follow:              func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
 		ReportMissing:       func(sheaf.RunID, int, uint32, string) {},
 		ReportMissingResult: func(sheaf.RunID, uint32, []byte) {},
-	})
+	}
+	for _, change := range changes {
+		change(&source)
+	}
+	nodes.Open(source)
 	g := grpc.NewServer(wire.ServerOptions()...)
 	wire.RegisterNodesServer(g, nodes)
 	done := make(chan error, 1)

@@ -235,3 +235,38 @@ func TestFullDiskDropsOnlyForWaitingWork(t *testing.T) {
 	w.wantRun("succeeded on a+")
 	w.after(refillMs, "a to b as repair") // b decides whether it has room again
 }
+
+// TestNoDropWhileNodeCanWait: work in the region is no reason to drop a copy, unless that node has to find space for it.
+func TestNoDropWhileNodeCanWait(t *testing.T) {
+	w := newCopiedWorld(t)
+	w.submit("next", "")
+	w.DiskPressure("b", &wire.Crowded{Bytes: 10, CanWait: true, Runs: []*wire.Kept{{Run: "r", Bytes: 100}}}, w.nowMs)
+	w.after(0)
+	w.after(reliefMs)
+	w.wantRun("succeeded on a+b")
+	w.reportFull("b")
+	w.after(reliefMs, "b evicts [0], whole false, checked [a]", "b evicts [], whole true, checked [a]")
+	w.wantRun("succeeded on a+")
+}
+
+// TestHealedLinkCountsAgain: after a source was cut off, runs did not wait for its other links, although it had copied again.
+func TestHealedLinkCountsAgain(t *testing.T) {
+	w := newWorld(t, "", "a x 1", "b x 2", "c x 1")
+	fail := func() { w.answer(&wire.Fetched{Error: "cut off"}) }
+	w.after(0, "a to b")
+	fail()
+	w.after(0, "a to c")
+	fail()
+	w.after(minRetryMs, "a to b")
+	fail()
+	w.after(0, "a to c")
+	if f := w.links[link{"a", "b"}]; !f.isLasting {
+		t.Fatalf("got %+v, want that no run waits for the link to b", f)
+	}
+	w.keep()
+	w.after(0)
+	w.wantRun("succeeded on a+c")
+	if f := w.links[link{"a", "b"}]; f != nil && f.isLasting {
+		t.Errorf("got %+v, want that runs wait for the link to b again", f)
+	}
+}
