@@ -143,28 +143,31 @@ func (w *twins) write(v variant, mergesKept bool) {
 	}
 }
 
-// interrupt stops the first after some steps, and reports whether it had more. The second gets the result if the first has committed to it.
+// interrupt stops the first after some steps, and reports whether it had more. The second has other steps. It gets the whole result if the
+// first has committed to that, and only stages it otherwise.
 func (w *twins) interrupt(v variant, steps int) bool {
-	var left atomic.Int64
-	left.Store(int64(steps))
-	src, _ := v.source(w.base + "/memos")
-	_, err := writeWithRules(context.Background(), w.dirs()[0], src, nil, func() error {
-		if left.Add(-1) < 0 {
-			return syscall.ENOSPC
-		}
-		return nil
-	})
-	if err != nil && !errors.Is(err, syscall.ENOSPC) {
-		w.t.Fatal(err)
-	}
-	all := snapshot(w.t, w.dirs()[0])
-	if strings.Contains(all[readyList]+all[installingList]+all[listName], `"`+string(src.Run)+`"`) {
-		src, _ = v.source("")
-		if _, err := Write(context.Background(), w.dirs()[1], src); err != nil {
+	write := func(dir, memos string, steps int) bool {
+		var left atomic.Int64
+		left.Store(int64(steps))
+		src, _ := v.source(memos)
+		_, err := writeWithRules(context.Background(), dir, src, nil, func() error {
+			if left.Add(-1) < 0 {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		if err != nil && !errors.Is(err, syscall.ENOSPC) {
 			w.t.Fatal(err)
 		}
+		return err != nil
 	}
-	return err != nil
+	hasMore := write(w.dirs()[0], w.base+"/memos", steps)
+	all := snapshot(w.t, w.dirs()[0])
+	if strings.Contains(all[readyList]+all[installingList]+all[listName], fmt.Sprintf(`"run-%d"`, v.id)) {
+		steps = 1000
+	}
+	write(w.dirs()[1], "", steps)
+	return hasMore
 }
 
 // userEdits change a file. Some do not apply to every directory, and then fail in both.
