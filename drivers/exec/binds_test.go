@@ -14,7 +14,8 @@ import (
 func TestHoldFileFollowsNoLink(t *testing.T) {
 	needs.Root(t)
 	dir := t.TempDir()
-	if err := errors.Join(os.WriteFile(dir+"/file", nil, 0o644), os.Symlink("file", dir+"/link"), os.Symlink(".", dir+"/here")); err != nil {
+	err := errors.Join(os.WriteFile(dir+"/file", nil, 0o644), os.Symlink("file", dir+"/link"), os.Symlink(".", dir+"/here"))
+	if err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]bool{"/file": true, "/link": false, "/here/file": false, "/missing": false, "": false} {

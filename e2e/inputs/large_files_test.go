@@ -103,7 +103,7 @@ func TestLargeFilesAreMounted(t *testing.T) {
 		before := [...]unix.Timespec{p.stat("in/a").Ctim, p.stat("ref/genome").Ctim}
 		script := fmt.Sprintf(`origin $f %s; origin $ref %s
 			for file in $f $ref; do
-				for change in "tee -a $file" "truncate -s 1 $file" "chmod 600 $file" "rm -f $file" "mv $file $file.2" "ln $file out/link"; do
+				for change in "tee -a $file" "truncate -s 1 $file" "chmod 600 $file" "rm -f $file" "mv $file $file.2" "ln $file out/"; do
 					if $change <<< x > /dev/null; then echo "could $change"; fi
 				done
 				if perl -e 'exit !rename $ARGV[0], "out/moved"' $(dirname $(realpath $file)); then echo "could move the input of $file"; fi
