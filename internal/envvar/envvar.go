@@ -32,7 +32,8 @@ var (
 		`INVOCATION_ID|JOURNAL_STREAM|HIST(SIZE|FILE|CONTROL)|\w+_SESSION|\w*SESSION(_?ID|_MANAGER)|` +
 		`(TERM|LC_TERMINAL|ITERM|KITTY|KONSOLE|GNOME|VTE|WEZTERM|ALACRITTY|WAYLAND|WSL|VSCODE|ZELLIJ|GPG|SUDO|SYSTEMD|DIRENV|XPC)(_\w*)?)$`)
 	// machine matches the others that each machine or installation has its own values for.
-	machine = lazy.Regexp(`^(` + shellSettings + `|USER(NAME)?|LOGNAME|HOSTNAME|(COLOR)?TERM|DISPLAY|VIRTUAL_ENV|LANG|TZ|(LC|CONDA|XDG)_\w*)$`)
+	machine = lazy.Regexp(`^(` + shellSettings +
+		`|USER(NAME)?|LOGNAME|HOSTNAME|(COLOR)?TERM|DISPLAY|VIRTUAL_ENV|LANG|TZ|(LC|CONDA|XDG)_\w*)$`)
 	// credential matches the variables that are not compared, because a rotated token must repeat no work.
 	credential = lazy.Regexp(`(^|_)` + secretWords + `(_|$)|` + secretWords + `$`)
 	// installerCredential matches the settings of installers that stay out of an environment's identity.

@@ -172,8 +172,8 @@ func New(c Config) *Term {
 	t.balancer = placement.NewBalancer(t.Evaluator, t.Hub)
 	t.tails = tail.New(env, t.Hub, t.Tracker, t.Evaluator, plans)
 	t.Copier = copier.New(env, copier.Config{
-		Hub: t.Hub, Condition: t.conditionAsTarget, Needed: standing.NeededRuns, Node: c.Node, Barrier: c.Log.Barrier, Grace: c.OutputsGrace,
-		OnMissing: t.OutputsMissing, OnPlanned: t.wakeDrainer, OnCopied: c.OnCopied,
+		Hub: t.Hub, Condition: t.conditionAsTarget, Needed: standing.NeededRuns, Node: c.Node, Barrier: c.Log.Barrier,
+		Grace: c.OutputsGrace, OnMissing: t.OutputsMissing, OnPlanned: t.wakeDrainer, OnCopied: c.OnCopied,
 	})
 	t.Drainer = drain.New(env, t.Hub, t.Copier)
 	t.Conflicts = conflict.NewDetector(env, c.Node)

@@ -256,7 +256,10 @@ func (p *pass) checkpoints(r *state.Run) iter.Seq2[runTask, *state.Carryover] {
 		}
 		for c := range p.snap.Carryovers(r.ID) {
 			n := p.nodes.byNumber[c.Checkpoint.Node]
-			if n != nil && n.role == leaving && !yield(runTask{r, task{source: n.Number, isMove: true, drops: true, isCheckpoint: true}}, c) {
+			if n == nil || n.role != leaving {
+				continue
+			}
+			if !yield(runTask{r, task{source: n.Number, isMove: true, drops: true, isCheckpoint: true}}, c) {
 				return
 			}
 		}
