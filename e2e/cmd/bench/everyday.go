@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	everydayPairs = 5
+	everydayPairs = 3
 	everydayDisk  = 10e9 // B: the largest input, and its copies in the state, in -o and by the baseline
 
 	// inputAge lets new inputs age. Sheaf does not trust the times of a file that has only just changed.
