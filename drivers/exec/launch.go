@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,8 +69,15 @@ func (t *slot) execute(e *execution) bool {
 	if err == nil {
 		c, err = t.start(e, feed)
 	}
-	reusable := true
-	if err != nil {
+	if errors.Is(err, syscall.EAGAIN) && t.isUsed && t.group != nil && feed == nil { // that is no fault of this task
+		slog.Warn("a cgroup allows no new process, and is replaced", "cgroup", t.group.Path(), "threads", t.group.Threads())
+		t.session.guard.record(t.number, 0, nil)
+		t.leaveView(false)
+		t.session.dispatch(e)
+		return false
+	}
+	reusable := !errors.Is(err, syscall.EAGAIN)
+	if t.isUsed = true; err != nil {
 		x.NotStarted, x.Error = true, err.Error()
 		_, x.BadProgram = errors.AsType[programError](err)
 	} else {

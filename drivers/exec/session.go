@@ -145,7 +145,14 @@ func (s *session) start(start *driverpb.Start) {
 	e := &execution{start: start}
 	s.mu.Lock()
 	s.running[start.GetExecution()] = e
-	traced := start.GetTracing() != nil
+	s.mu.Unlock()
+	s.dispatch(e)
+}
+
+// dispatch gives an execution to an idle slot, or to a new one.
+func (s *session) dispatch(e *execution) {
+	s.mu.Lock()
+	traced := e.start.GetTracing() != nil
 	for i, slot := range slices.Backward(s.idle) {
 		if slot.tracing.isOrphaned() {
 			s.idle = slices.Delete(s.idle, i, i+1)

@@ -44,6 +44,7 @@ type slot struct {
 	work       *scratchDir
 	defaultEnv []string // environment variables
 	tracing    *tracing // nil unless its executions are traced
+	isUsed     bool     // it has had an execution
 	restricted bool     // by [Isolation.restrictThread]
 	user       uint32   // of its programs; 0 is this process's
 
