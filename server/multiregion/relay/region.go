@@ -48,17 +48,17 @@ func (r *Region) lookupShare(ctx context.Context, run string) (*state.Snapshot, 
 	return snap, x, nil
 }
 
-// locate returns the node that has an attempt of the home, and the attempt there. Attempt 0 is the latest.
-func locate(snap *state.Snapshot, r *state.Run, partition, attempt uint32) (sheaf.NodeID, uint32, error) {
+// locate returns the nodes that have an attempt of the home, and the attempt there. Attempt 0 is the latest.
+func locate(snap *state.Snapshot, r *state.Run, partition, attempt uint32) (outputs.RecordRef, error) {
 	if int(partition) >= r.Partitions.Len() {
-		return "", 0, status.Errorf(codes.InvalidArgument, "run %s has no partition %d", r.ID, partition)
+		return outputs.RecordRef{}, status.Errorf(codes.InvalidArgument, "run %s has no partition %d", r.ID, partition)
 	}
 	row := r.Row(int(partition))
 	n := snap.NodeByNumber(row.Node)
 	if n == nil || row.Attempt == 0 || attempt != 0 && wire.AtHome(row.Attempt) != attempt {
-		return "", 0, status.Errorf(codes.NotFound, "attempt %d at partition %d of run %s is not here", attempt, partition, r.ID)
+		return outputs.RecordRef{}, status.Errorf(codes.NotFound, "attempt %d at partition %d of run %s is not here", attempt, partition, r.ID)
 	}
-	return n.ID, row.Attempt, nil
+	return outputs.RecordRef{Node: n.ID, Copy: snap.NodeID(row.Copy), Run: r.ID, Partition: int(partition), Attempt: row.Attempt}, nil
 }
 
 // ReadRecords implements wire.NodesServer.
@@ -79,9 +79,9 @@ func (r *Region) ReadRecords(req *wire.ReadRecordsRequest, st grpc.ServerStreami
 	}
 	for i, first := range req.First {
 		for k := range min(req.Count[i], sheaf.MaxPartitions) {
-			node, attempt, err := locate(snap, run, first+k, req.Attempt[i])
+			ref, err := locate(snap, run, first+k, req.Attempt[i])
 			if err == nil {
-				err = read.Add(st.Context(), outputs.RecordRef{Node: node, Run: run.ID, Partition: int(first + k), Attempt: attempt})
+				err = read.Add(st.Context(), ref)
 			}
 			if err != nil {
 				return err
@@ -102,43 +102,65 @@ func nodeError(node sheaf.NodeID, err error) error {
 
 // ReadFile implements wire.NodesServer.
 func (r *Region) ReadFile(req *wire.ReadFileRequest, st grpc.ServerStreamingServer[wire.FilePiece]) error {
-	node, attempt, err := r.find(st.Context(), req.Run, req.Partition, req.Attempt)
+	ref, err := r.find(st.Context(), req.Run, req.Partition, req.Attempt)
 	if status.Code(err) == codes.NotFound {
-		node, attempt, err = r.findFailed(st.Context(), req.Run, req.Partition, req.Attempt)
+		ref.Node, ref.Attempt, err = r.findFailed(st.Context(), req.Run, req.Partition, req.Attempt)
 	}
 	if err != nil {
 		return err
 	}
-	req.Attempt = attempt
-	return proxyStream(node, st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.FilePiece], error) {
+	req.Attempt = ref.Attempt
+	return proxyEither(ref, st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.FilePiece], error) {
 		return conn.ReadFile(st.Context(), req)
 	}, r.Node)
 }
 
 // ReadLog implements wire.NodesServer.
 func (r *Region) ReadLog(req *wire.ReadLogRequest, st grpc.ServerStreamingServer[wire.LogPiece]) error {
-	node, attempt, err := r.find(st.Context(), req.Run, req.Partition, req.Attempt)
+	ref, err := r.find(st.Context(), req.Run, req.Partition, req.Attempt)
 	if status.Code(err) == codes.NotFound {
 		ended, _ := r.endedAttempts(st.Context(), &wire.ReadTriesRequest{Run: req.Run, Partition: req.Partition}) // fails like find
 		if x, ok := ended[req.Attempt]; ok {
-			node, attempt, err = x.node, x.try.Attempt, nil
+			ref.Node, ref.Attempt, err = x.node, x.try.Attempt, nil
 		}
 	}
 	if err != nil {
 		return err
 	}
-	req.Attempt = attempt
-	return proxyStream(node, st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.LogPiece], error) {
+	req.Attempt = ref.Attempt
+	return proxyEither(ref, st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.LogPiece], error) {
 		return conn.ReadLog(st.Context(), req)
 	}, r.Node)
 }
 
-func (r *Region) find(ctx context.Context, run string, partition, attempt uint32) (sheaf.NodeID, uint32, error) {
+func (r *Region) find(ctx context.Context, run string, partition, attempt uint32) (outputs.RecordRef, error) {
 	snap, x, err := r.lookupShare(ctx, run)
 	if err != nil {
-		return "", 0, err
+		return outputs.RecordRef{}, err
 	}
 	return locate(snap, x, partition, attempt)
+}
+
+// watchedStream notes whether anything was sent.
+type watchedStream[T any] struct {
+	grpc.ServerStreamingServer[T]
+	hasSent bool
+}
+
+func (s *watchedStream[T]) Send(m *T) error {
+	s.hasSent = true
+	return s.ServerStreamingServer.Send(m)
+}
+
+// proxyEither is proxyStream for an attempt with a copy, which is read if the first node gives nothing.
+func proxyEither[T any](ref outputs.RecordRef, dst grpc.ServerStreamingServer[T],
+	open func(wire.NodesClient) (grpc.ServerStreamingClient[T], error), connect func(sheaf.NodeID) (wire.NodesClient, error)) error {
+	watched := &watchedStream[T]{ServerStreamingServer: dst}
+	err := proxyStream(ref.Node, watched, open, connect)
+	if err != nil && !watched.hasSent && ref.Copy != "" && proxyStream(ref.Copy, dst, open, connect) == nil {
+		return nil
+	}
+	return err
 }
 
 // proxyStream copies the stream of a node.
