@@ -35,8 +35,8 @@ var canLoad = sync.OnceValue(func() bool {
 	return err == nil && wait() == nil
 })
 
-// loaderMounts returns what a loader has to mount. An input becomes a mount of its own, so that the program cannot rename it into an output,
-// which would then have the empty files.
+// loaderMounts returns what a loader has to mount. An input becomes a mount of its own, so that the program cannot rename it into
+// an output, which would then have the empty files.
 func loaderMounts(mounts []*driverpb.Mount) (list []loader.Mount) {
 	for _, m := range mounts {
 		if len(m.GetFiles()) > 0 {

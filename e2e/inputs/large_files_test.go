@@ -126,7 +126,8 @@ func TestRetryOfLargeFiles(t *testing.T) {
 	eachLargeProject(t, func(t *testing.T, p largeProject) {
 		script := fmt.Sprintf(`[ $SHEAF_ATTEMPT = 2 ]; origin $f %s; origin $ref %s; sha256sum < $ref`, p.id("in/a"), p.id("ref/genome"))
 		if p.IsRoot { // it gets a link or a copy, as the file system allows
-			p.want(2, `[ $SHEAF_ATTEMPT = 2 ]; grep -c "/$(basename $f) " /proc/self/mountinfo || true; sha256sum < $f`, "0\n"+largeSum+"  -\n")
+			script = `[ $SHEAF_ATTEMPT = 2 ]; grep -c "/$(basename $f) " /proc/self/mountinfo || true; sha256sum < $f`
+			p.want(2, script, "0\n"+largeSum+"  -\n")
 			return
 		}
 		p.want(2, "echo more >> $f; "+script+"; tail -n 1 $f | tee out/last", "copy\ncopy\n"+largeSum+"  -\nmore\n")

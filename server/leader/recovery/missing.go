@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"fmt"
+
+	"github.com/sheaf-run/agent/internal/network/delivery"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -92,8 +95,11 @@ func (c *Controller) handleReport(ctx context.Context, x report) error {
 	if missing == nil || len(missing.First) != len(missing.Count) || len(missing.First) != len(missing.Attempt) {
 		return nil
 	}
-	if err := c.dropHolder(ctx, x); err != nil {
-		return err
+	isShared := c.isInBucket(x)
+	if !isShared {
+		if err := c.dropHolder(ctx, x); err != nil {
+			return err
+		}
 	}
 	snap := c.Snapshot()
 	r, n := snap.Run(sheaf.RunID(missing.Run)), snap.Node(x.node)
@@ -114,7 +120,9 @@ func (c *Controller) handleReport(ctx context.Context, x report) error {
 	for i, first := range missing.First {
 		end, attempt := int(first)+int(missing.Count[i]), missing.Attempt[i]
 		for p := int(first); p < min(end, r.Partitions.Len()); p++ {
-			if row := r.Partitions.Row(p); row.State == sheaf.PartitionSucceeded && row.Attempt == attempt && row.Node == n.Number {
+			row := r.Partitions.Row(p)
+			isHolder := row.Node == n.Number || isShared && row.Copy == n.Number
+			if row.State == sheaf.PartitionSucceeded && row.Attempt == attempt && isHolder {
 				if err := add(p, attempt); err != nil {
 					return err
 				}
@@ -130,6 +138,22 @@ func (c *Controller) handleReport(ctx context.Context, x report) error {
 		lost = manifestProxy(r)
 	}
 	return c.recordLoss(ctx, x.node, lost, x.Reason)
+}
+
+// isInBucket reports whether the damage of a report is in an object, which both holders refer to. That shows when the same report follows
+// the repair.
+func (c *Controller) isInBucket(x report) bool {
+	r := c.Snapshot().Run(sheaf.RunID(x.Outputs.Run))
+	if r == nil || delivery.Bucket(r.Job) == nil {
+		return false
+	}
+	key := fmt.Sprint(r.ID, x.Outputs.First, x.Outputs.Attempt, x.Reason)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.damages, func(_ string, t time.Time) bool { return time.Since(t) > rescanInterval })
+	isRepeated := !c.damages[key].IsZero()
+	c.damages[key] = time.Now()
+	return isRepeated
 }
 
 // dropHolder takes a node out of the rows of its missing outputs that have another holder.

@@ -39,6 +39,7 @@ type Controller struct {
 
 	mu       sync.Mutex
 	overflow map[sheaf.NodeID]bool // nodes whose reports did not fit in the queue
+	damages  map[string]time.Time  // see isInBucket
 }
 
 // New returns the controller of a term. grace is how long a merge waits for a node that is down.
@@ -46,6 +47,7 @@ func New(env control.Env, hub Hub, regions *multiregion.Monitor, links *link.Lin
 	return &Controller{
 		Loop: control.NewLoop(env), hub: hub, regions: regions, links: links, grace: grace,
 		reports: make(chan report, maxReports), rescanned: map[rescan]time.Time{}, overflow: map[sheaf.NodeID]bool{},
+		damages: map[string]time.Time{},
 	}
 }
 

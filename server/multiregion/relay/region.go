@@ -56,7 +56,8 @@ func locate(snap *state.Snapshot, r *state.Run, partition, attempt uint32) (outp
 	row := r.Row(int(partition))
 	n := snap.NodeByNumber(row.Node)
 	if n == nil || row.Attempt == 0 || attempt != 0 && wire.AtHome(row.Attempt) != attempt {
-		return outputs.RecordRef{}, status.Errorf(codes.NotFound, "attempt %d at partition %d of run %s is not here", attempt, partition, r.ID)
+		return outputs.RecordRef{}, status.Errorf(codes.NotFound, "attempt %d at partition %d of run %s is not here",
+			attempt, partition, r.ID)
 	}
 	return outputs.RecordRef{Node: n.ID, Copy: snap.NodeID(row.Copy), Run: r.ID, Partition: int(partition), Attempt: row.Attempt}, nil
 }
