@@ -91,12 +91,12 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 // readyExecutions returns how many executions of an unfinished run wait for a node.
 func readyExecutions(r *state.Run) int {
 	switch {
-	case r.Split.Active || r.Reduce.Active || r.Merge.Active:
+	case r.Split.Active || r.Reduce.Active || r.Merge.Active || r.Stage.AwaitsSplit:
 		return 0
 	case r.Partitions == nil || r.Status == sheaf.RunReducing || r.Status == sheaf.RunMerging:
 		return 1
 	}
-	return r.Counts().Pending
+	return r.Counts().Pending - r.Counts().Waiting
 }
 
 // libraryMetricsTTL is how long a metric of raft or memberlist is exported after its last update.

@@ -16,25 +16,35 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 func jobPlan(e *env) *cobra.Command {
-	r := newRunner(e)
-	b := r.Builder
+	j := &jobRunCommand{Runner: newRunner(e), env: e}
+	r, b := j.Runner, j.Builder
 	var n int
 	var diff bool
 	c := newCommand("plan FILE", "Show what a job would run",
 		"Shows a job's number of partitions, their sizes, the first of them, and everything that would delay the job.\n"+
 			"For a job over several regions, it shows what each of them would run, and why one would get nothing.\n"+
 			"For a file with several jobs, it draws their graph and shows how much of each would run.\n"+
-			"If no agent responds, the plan is for this machine.",
+			"With -local or -on, it shows how much agent job run would run there. If no agent responds, the plan is for this machine.",
 		func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("on") || j.local {
+				return j.plan(c, args[0])
+			}
 			jobs, err := b.LoadAll(c.Context(), args[0], false)
 			if err != nil {
 				return err
 			}
-			if len(jobs) > 1 {
+			j.targets.WarnIgnored(j.Env, target.StandingKind(nil))
+			for _, job := range jobs {
+				if err := b.ApplyUpload(job); b.Upload && err != nil {
+					return err
+				}
+			}
+			if b.WarnNoUpload(c, jobs...); len(jobs) > 1 {
 				return planPipeline(e, r, c, args[0], jobs)
 			}
 			job := jobs[0]
@@ -62,10 +72,35 @@ func jobPlan(e *env) *cobra.Command {
 		})
 	b.BindVariables(c)
 	b.Params.Bind(c)
+	j.Flags, j.targets = c.Flags(), target.Bind(c.Flags(), "", targets...)
+	c.Flags().BoolVar(&j.local, "local", false, "plan for a temporary agent, with the earlier runs of agent job run -local")
+	c.Flags().BoolVar(&b.Upload, "upload", false, "send the inputs that are paths from this machine to the cluster")
 	c.Flags().IntVar(&n, "partitions", 5, "show `N` partitions")
 	c.Flags().BoolVar(&diff, "diff", false,
 		"show which partitions would run, with the reasons, and which would be reused from earlier runs")
 	return c
+}
+
+// plan shows how much of each job of a file would run on the target of -local or -on.
+func (j *jobRunCommand) plan(c *cobra.Command, file string) error {
+	kind, argument, err := j.selectTarget(c)
+	if err != nil {
+		return err
+	}
+	ignored.OnTarget.With(j.On.Flag()).Warn(j.UI, c.Flags(), "partitions", "diff")
+	j.File, j.DryRun, j.Uploads = file, true, j.Builder.Upload && j.On.Remote
+	jobs, err := j.Load(c.Context())
+	if err != nil {
+		return err
+	}
+	if j.On.Standing {
+		applyNamespace(j.env, j.Builder, jobs[0])
+	}
+	t, err := kind.New(j.Env, target.Settings{}, argument)
+	if err != nil {
+		return err
+	}
+	return j.Run(c.Context(), t, jobs)
 }
 
 func inputPreview(e *env) *cobra.Command {
@@ -86,7 +121,8 @@ func inputPreview(e *env) *cobra.Command {
 	return c
 }
 
-// planPipeline shows what the jobs of a file would run: on the cluster, or without one in `agent run FILE`.
+// planPipeline shows what the jobs of a file would run: on the cluster, or without one on this machine. There it
+// plans for `agent run FILE`, unless only `agent job run -local` has run the file.
 func planPipeline(e *env, r *runner.Runner, c *cobra.Command, file string, jobs []*sheaf.Job) error {
 	ignored.Pipeline.Warn(e.ui, c.Flags())
 	local, err := plansLocally(c.Context(), e.ui, e.conn)
@@ -99,7 +135,10 @@ func planPipeline(e *env, r *runner.Runner, c *cobra.Command, file string, jobs 
 		applyNamespace(e, r.Builder, jobs[0])
 		return r.Run(c.Context(), target.Standing{Env: r.Env}, jobs)
 	}
-	r.Style, r.On = runner.Shell, target.LocalTraits
+	r.On = target.LocalTraits
+	if statedir.HasPipeline(file, runner.Shell.StateKey...) || !statedir.HasPipeline(file, runner.JobRun.StateKey...) {
+		r.Style = runner.Shell
+	}
 	if jobs, err = r.Load(c.Context()); err != nil {
 		return err
 	}

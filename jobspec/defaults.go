@@ -137,7 +137,7 @@ func defaultBackups(j *sheaf.Job) bool {
 
 // defaultBatch returns 1, or 0 (unlimited) if another setting limits a batch. With records, that is a piece.
 func defaultBatch(s *sheaf.Split) int {
-	if s.Records == "" && (s.MaxBytes != 0 || !s.Each && (s.GroupBy != "" || s.Partitions != 0)) || s.Rows != nil || len(s.Sweep) > 0 {
+	if s.Records == "" && (s.MaxBytes != 0 || !s.Each && (s.GroupBy != "" || s.Partitions != 0)) || s.HasRows() {
 		return 0
 	}
 	return 1

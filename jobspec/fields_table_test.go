@@ -87,6 +87,7 @@ var fieldDecisions = map[string]decision{
 	"Inputs.NotLatest":    {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
 	"Inputs.AllowEmpty":   {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
 	"Inputs.ByContent":    {level.Defaults, inShards, verbatim, notInPoolKey, copied, notPrinted}, // filled in at submission
+	"Inputs.Files":        {level.Samples, inShards, verbatim, notInPoolKey, copied, printed},
 	"Inputs.Region":       {level.First, placement, verbatim, notInPoolKey, filtered, printed},
 
 	"Split.BasePath":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
@@ -111,6 +112,10 @@ var fieldDecisions = map[string]decision{
 	"Split.TakesHidden":        {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.NoHeader":           {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Each":               {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.From.Inputs":        {level.Samples, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.From.Columns":       {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted}, // from the jobs upstream
+	"Split.From.Used":          {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.From.Filtered":      {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
 	"Split.Listed.Paths":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Size":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Identity":    {level.First, inShards, verbatim, notInPoolKey, copied, printed},
@@ -185,12 +190,15 @@ var fieldDecisions = map[string]decision{
 	"Task.Workspace.Dirs":    {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
 	"Task.Workspace.Stdin":   {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
 
-	"Outputs.Name":       {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"Outputs.Path":       {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"Outputs.Merge":      {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
-	"Outputs.OnConflict": {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
-	"Outputs.NoHeader":   {level.Defaults, afterRun, verbatim, notInPoolKey, copied, printed},
-	"Outputs.Header":     {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Name":         {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Path":         {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Merge":        {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.OnConflict":   {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.NoHeader":     {level.Defaults, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.AllowEmpty":   {level.Samples, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.NeedsFiles":   {level.Samples, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Intermediate": {level.Samples, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Header":       {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 
 	"Retry.Attempts":  {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Retry.Delay":     {level.First, placement, verbatim, notInPoolKey, copied, printed},

@@ -12,6 +12,10 @@ func (b *block) input() sheaf.Input {
 	in := sheaf.Input{Name: b.label}
 	b.startTemplateArg("source", &in.Source)
 	b.pathArg("mount", &in.Mount)
+	var files []string
+	if b.templateListArg("files", &files); files != nil {
+		in.Files = &files
+	}
 	b.stringArg("region", &in.Region)
 	b.boolArg("broadcast", &in.Broadcast)
 	b.boolArg("upload", &in.Upload)
@@ -38,6 +42,7 @@ func (c *checker) inputs(j *sheaf.Job) {
 				"leave out upload")
 		}
 		c.latestInput(path, in)
+		c.rowFiles(path, j, in)
 		if !isLibraryMount(j, in.Mount) {
 			c.mountPath(path+".mount", "mount", in.Mount, "/input")
 		}
@@ -75,6 +80,7 @@ func (w *writer) input(in sheaf.Input) {
 	w.open("input", in.Name)
 	w.startTemplateArg("source", in.Source)
 	w.stringArg("mount", in.Mount, "")
+	w.templateListArg("files", in.FileList())
 	w.stringArg("region", in.Region, "")
 	w.boolArg("broadcast", in.Broadcast, false)
 	w.boolArg("upload", in.Upload, false)

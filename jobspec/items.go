@@ -96,7 +96,7 @@ func (w *writer) sweep(list []sheaf.Parameter) {
 
 // defaultIsolation returns [sheaf.IsolationRun] for jobs with a worker or a partition per item: they have many short ones.
 func defaultIsolation(j *sheaf.Job) string {
-	if s := j.Split; j.Task.Worker != nil || s != nil && (s.Each || s.Rows != nil || len(s.Sweep) > 0) {
+	if s := j.Split; j.Task.Worker != nil || s != nil && (s.Each || s.HasRows()) {
 		return sheaf.IsolationRun
 	}
 	return sheaf.IsolationPartition
@@ -115,7 +115,7 @@ func (c *checker) itemReference(path, name string) {
 	}
 	known := (&sheaf.Job{Split: s}).References()[len(sheaf.References):]
 	column, isColumn := sheaf.ReferredColumn(name)
-	tableUnread := s != nil && s.Rows != nil && len(s.Rows.Columns) == 0 // the table is read later
+	tableUnread := s.HasRows() && len(s.Columns()) == 0 // the table is read later
 	if slices.Contains(known, name) || tableUnread && (isColumn || slices.Contains(sheaf.ItemReferences, name)) {
 		if s.Repeats(name) && !strings.HasSuffix(path, "]") {
 			hint := `use it in an element of args, as in args = ["${` + hclReference(name) + `}"], which is then repeated for each`

@@ -13,6 +13,8 @@ func (b *block) output() sheaf.Output {
 	b.stringArg("merge", &out.Merge)
 	b.stringArg("on_conflict", &out.OnConflict)
 	b.intArg("header", &out.Header)
+	b.boolArg("allow_empty", &out.AllowEmpty)
+	b.boolArg("intermediate", &out.Intermediate)
 	b.reportUnknown()
 	return out
 }
@@ -53,5 +55,7 @@ func (w *writer) output(out sheaf.Output) {
 	w.stringArg("merge", out.Merge, sheaf.MergeUnion)
 	w.stringArg("on_conflict", out.OnConflict, sheaf.ConflictError)
 	w.headerArg(out.Header, out.NoHeader)
+	w.boolArg("allow_empty", out.AllowEmpty, out.NeedsFiles)
+	w.boolArg("intermediate", out.Intermediate, false)
 	w.close()
 }

@@ -70,7 +70,7 @@ func (d *decoder) pipeline(first *sheaf.Job, others []*hclsyntax.Block, local bo
 			blocks = append(blocks, jobBlock{job, d.positions})
 		}
 	}
-	if len(d.diags) > 0 || len(blocks) == 1 && !local {
+	if len(d.diags) > 0 || len(blocks) == 1 && !local && !first.IsDownstream() {
 		return []*sheaf.Job{first}
 	}
 	s := &jobSorter{decoder: d, local: local, byName: map[string]jobBlock{}}
@@ -79,6 +79,9 @@ func (d *decoder) pipeline(first *sheaf.Job, others []*hclsyntax.Block, local bo
 	}
 	for _, b := range blocks {
 		s.visit(b)
+	}
+	for _, b := range blocks {
+		s.renameIntermediates(b)
 	}
 	if len(d.diags) == 0 && slices.ContainsFunc(s.sorted, (*sheaf.Job).Stands) {
 		s.addTriggers()
@@ -149,6 +152,7 @@ func (s *jobSorter) visit(b jobBlock) {
 		s.visit(producer)
 	}
 	s.checkInherited(b)
+	s.checkUpstream(b)
 	s.stack = s.stack[:len(s.stack)-1]
 	s.sorted = append(s.sorted, b.Job)
 }

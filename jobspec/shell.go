@@ -140,7 +140,7 @@ func severalValuesHint(s *sheaf.Split, ref string) string {
 
 // enableItems gives the partitions of a split of files an item, and leaves them as they are: a group stays whole.
 func enableItems(s *sheaf.Split) {
-	if s == nil || s.HasItem() || s.Rows != nil || s.Sweep != nil {
+	if s == nil || s.HasItem() || s.HasRows() {
 		return
 	}
 	s.Each = true

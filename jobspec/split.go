@@ -23,6 +23,7 @@ func (b *block) split(s *sheaf.Split) {
 	b.boolArg("each", &s.Each)
 	b.sweep(s)
 	b.rows(s)
+	b.from(s)
 	b.records(s)
 	b.singleBlock("listed", 0, func(in *block) { s.Listed = in.listed() })
 	combined := b.combinations(b.field("combine"))
@@ -64,6 +65,7 @@ func (c *checker) split(j *sheaf.Job) {
 	c.records(s)
 	c.stdin(j)
 	c.rows(s)
+	c.from(j)
 	reported := map[string]bool{}
 	for _, p := range c.errs {
 		reported[p.Field] = true
@@ -99,6 +101,9 @@ func (w *writer) split(s *sheaf.Split) {
 	w.boolArg("each", s.Each, false)
 	w.sweep(s.Sweep)
 	w.rows(s.Rows)
+	if s.From != nil {
+		w.stringListArg("from", s.From.Inputs)
+	}
 	w.records(s)
 	if l := s.Listed; l != nil {
 		w.open("listed", "")

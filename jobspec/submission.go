@@ -15,6 +15,7 @@ func markStatedZeros(j *sheaf.Job, isSet func(path string) bool) {
 	}
 	for i := range j.Outputs {
 		mark(&j.Outputs[i].NoHeader, j.Outputs[i].Header == 0, fmt.Sprintf("outputs[%d].header", i))
+		mark(&j.Outputs[i].NeedsFiles, !j.Outputs[i].AllowEmpty, fmt.Sprintf("outputs[%d].allow_empty", i))
 	}
 	if s := j.Split; s != nil {
 		mark(&s.TakesHidden, !s.SkipHidden, "split.skip_hidden")
@@ -24,6 +25,7 @@ func markStatedZeros(j *sheaf.Job, isSet func(path string) bool) {
 	if r := j.Reduce; r != nil {
 		for i := range r.Outputs {
 			mark(&r.Outputs[i].NoHeader, r.Outputs[i].Header == 0, fmt.Sprintf("reduce.outputs[%d].header", i))
+			mark(&r.Outputs[i].NeedsFiles, !r.Outputs[i].AllowEmpty, fmt.Sprintf("reduce.outputs[%d].allow_empty", i))
 		}
 		mark(&r.Task.KillsBackground, !r.Task.AwaitBackground, "reduce.task.await_background")
 	}
@@ -32,7 +34,7 @@ func markStatedZeros(j *sheaf.Job, isSet func(path string) bool) {
 // SubmissionDefaults sets the defaults that apply only to jobs that are submitted now: a stored job must keep selecting the same files,
 // and keep ending as it did.
 func SubmissionDefaults(j *sheaf.Job) {
-	if s := j.Split; s != nil && s.Columns() == nil && s.Rows == nil {
+	if s := j.Split; s != nil && !s.HasRows() {
 		s.SkipDotfiles = !s.TakesHidden && (s.SkipDotfiles || s.Combine != nil || strings.ContainsAny(s.Glob, "*?["))
 	}
 	for i, in := range j.Inputs {

@@ -96,6 +96,8 @@ type Input struct {
 	Source string `json:"source"`           // a URL
 	Mount  string `json:"mount"`            // absolute, clean, no trailing slash
 	Region string `json:"region,omitempty"` // the only region that reads it; "" means that every region can
+	// Files are the paths below Source that each row owns, with references to its columns. A partition gets only those.
+	Files *[]string `json:"files,omitempty"`
 	// Broadcast gives every partition the whole input. The split ignores it, and each node stages it once.
 	Broadcast bool `json:"broadcast,omitempty"`
 	// Upload means that Source is on the submitter's machine. The command line uploads it and submits the upload's URL instead;
@@ -107,7 +109,7 @@ type Input struct {
 	NotLatest bool `json:"-"`
 	// ByContent identifies local files by their content, so that the copies of several regions are equal only if that is. Servers set it.
 	ByContent bool `json:"by_content,omitempty"`
-	// AllowEmpty accepts a prefix of a bucket that has no objects.
+	// AllowEmpty accepts a prefix of a bucket that has no objects. In an input of [From], it runs the task although that input is empty.
 	AllowEmpty bool `json:"allow_empty,omitempty"`
 	// AllowMissing accepts such a result although it lacks the outputs of failed partitions.
 	AllowMissing bool `json:"allow_missing,omitempty"`
@@ -131,6 +133,11 @@ type Output struct {
 	Header     int    `json:"header,omitempty"` // with MergeConcat: lines that every file begins with, and the joined file once
 	// NoHeader stands for a stated header = 0: the parts are joined as they are, even if all begin with the same line.
 	NoHeader bool `json:"-"`
+	// AllowEmpty lets a task of a job with samples write no file here. NeedsFiles stands for a stated false, which other jobs can have.
+	AllowEmpty bool `json:"allow_empty,omitempty"`
+	NeedsFiles bool `json:"-"`
+	// Intermediate keeps the output out of the directory that a command writes its result to.
+	Intermediate bool `json:"intermediate,omitempty"`
 }
 
 // WorkingDir is the path of an output that collects the files that a task leaves in its working directory.

@@ -46,7 +46,7 @@ func (s *PartitionState) UnmarshalText(b []byte) error {
 }
 
 // Terminal reports whether the state is final within a generation.
-func (s PartitionState) Terminal() bool { return s >= PartitionSucceeded }
+func (s PartitionState) Terminal() bool { return s >= PartitionSucceeded && s < partitionStates }
 
 // PartitionCounts has the number of a run's partitions in each state. They add up to Total.
 type PartitionCounts struct {
@@ -58,6 +58,9 @@ type PartitionCounts struct {
 	Failed    int `json:"failed"`    // have no attempt left
 	Cancelled int `json:"cancelled"` // were stopped with the run
 	Reused    int `json:"reused"`    // have the output of an earlier run
+
+	Waiting int `json:"waiting,omitempty"` // of the pending ones: have not succeeded upstream yet
+	Skipped int `json:"skipped,omitempty"` // of the cancelled ones: have not succeeded upstream
 }
 
 // Partition is a partition as the API returns it.

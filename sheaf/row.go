@@ -159,6 +159,8 @@ func (s *Split) Columns() []string {
 		return nil
 	case s.Rows != nil:
 		return s.Rows.Columns
+	case s.From != nil:
+		return s.From.Columns
 	case len(s.Sweep) > 0:
 		names := make([]string, len(s.Sweep))
 		for i, p := range s.Sweep {

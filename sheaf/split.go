@@ -35,7 +35,22 @@ type Split struct {
 	Quotes    string `json:"quotes,omitempty"`    // QuotesDouble, QuotesBackslash, QuotesEscape or QuotesNone
 
 	Listed *Listed `json:"listed,omitempty"` // with Rows: each row names a file of the inputs
+
+	From *From `json:"from,omitempty"` // replaces all other settings
 }
+
+// From gives a job the partitions of the jobs that write some of its inputs. Those jobs are upstream of it, and it is downstream of them.
+// The fields after Inputs are copied from the upstream jobs when their file is read.
+type From struct {
+	Inputs  []string `json:"inputs"`            // in which a task sees only what its own partition has written
+	Columns []string `json:"columns,omitempty"` // of the first job's rows, or [ItemColumn] if that has none
+	Used    []string `json:"used,omitempty"`    // the columns that upstream jobs use, which tell the partitions apart
+	// Filtered lists the inputs that an output with allow_empty may have left empty. The task of such a partition does not run.
+	Filtered []string `json:"filtered,omitempty"`
+}
+
+// ItemColumn is the only column of a job whose upstream job splits files. It has the path of the item below its input, or its group's key.
+const ItemColumn = "item"
 
 // Listed names the columns of a table that is a listing of the inputs. A partition gets only the files of its rows, and nobody lists the
 // inputs again.

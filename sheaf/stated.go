@@ -62,7 +62,8 @@ func (in *Input) UnmarshalJSON(data []byte) error {
 // MarshalJSON implements [json.Marshaler].
 func (o Output) MarshalJSON() ([]byte, error) {
 	type plain Output
-	return marshalWithZeros(plain(o), memberIf(o.NoHeader && o.Header == 0, `"header":0`))
+	return marshalWithZeros(plain(o), memberIf(o.NoHeader && o.Header == 0, `"header":0`),
+		memberIf(o.NeedsFiles && !o.AllowEmpty, `"allow_empty":false`))
 }
 
 // UnmarshalJSON implements [json.Unmarshaler].
@@ -70,9 +71,11 @@ func (o *Output) UnmarshalJSON(data []byte) error {
 	type plain Output
 	decoded := struct {
 		*plain
-		Header *int `json:"header"`
+		Header     *int  `json:"header"`
+		AllowEmpty *bool `json:"allow_empty"`
 	}{plain: (*plain)(o)}
 	err := json.Unmarshal(data, &decoded)
+	setStated(decoded.AllowEmpty, &o.AllowEmpty, &o.NeedsFiles)
 	setStated(decoded.Header, &o.Header, &o.NoHeader)
 	return err
 }

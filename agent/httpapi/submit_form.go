@@ -97,5 +97,5 @@ func (f *jobForm) complete(ctx context.Context, job *sheaf.Job) error {
 		return err
 	}
 	job.Split.Rows = t.Rows
-	return t.CheckTask(&job.Task)
+	return t.CheckJob(job)
 }

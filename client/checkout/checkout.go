@@ -54,6 +54,11 @@ func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]b
 		return err
 	}
 	defer closeInputs()
+	for i, in := range job.Inputs {
+		if job.Split.IsFrom(in.Name) {
+			inputs[i].Source = sources.Partition(in.Source, req.Partition)
+		}
+	}
 	var mounts []stage.Mount
 	if workspace != nil {
 		q := sandbox.Request{Run: req.Run, Inputs: inputs, Shard: own, Broadcasts: broadcasts, Stager: &stage.Stager{},

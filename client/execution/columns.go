@@ -55,6 +55,9 @@ func (c *columns) add(r *Result) {
 	c.CpuMs = append(c.CpuMs, r.CPUMs)
 	c.PeakMemoryKib = append(c.PeakMemoryKib, r.PeakKiB)
 	c.Digest = append(c.Digest, r.Digest[:]...)
+	if r.Content != 0 || c.Content != nil {
+		c.Content = append(append(c.Content, make([]uint64, len(c.Partition)-1-len(c.Content))...), r.Content)
+	}
 	if r.Text != nil {
 		t := &wire.Text{Item: uint32(len(c.Partition) - 1), Message: r.Text.Message, Stderr: r.Text.Stderr}
 		c.Text = append(c.Text, t)

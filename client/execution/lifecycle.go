@@ -48,6 +48,14 @@ func (c *Core) StageFailed(e *Execution, outcome sheaf.Outcome, kind sheaf.Failu
 	c.store(e)
 }
 
+// PassedOver reports that e succeeds without a task and without files, because an earlier stage has dropped its sample.
+func (c *Core) PassedOver(e *Execution, now time.Time) {
+	c.expectPhase(e, Staging)
+	e.Result = newResult(e)
+	e.Result.Outcome, e.Result.ExitCode, e.Result.StartedMs, e.Result.Digest = sheaf.OutcomeSucceeded, 0, now.UnixMilli(), emptyDigest
+	c.store(e)
+}
+
 // Started stores the state by which the driver would find e after a restart. A driver's report may name
 // anything: IDs that do not run here are ignored.
 func (c *Core) Started(id string, state []byte) {

@@ -3,6 +3,8 @@ package execution
 import (
 	"time"
 
+	"cmp"
+
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -105,8 +107,12 @@ func (c *Core) choose(now time.Time) *Run {
 	return best
 }
 
-// hasPrecedence orders runs by current use for their weight, then by executions begun for their weight.
+// hasPrecedence orders runs by current use for their weight, then by executions begun for their weight. Of the stages of one
+// pipeline, the later one goes first, so that samples finish one after another.
 func hasPrecedence(a, b *Run) bool {
+	if a.Depth != b.Depth && cmp.Or(a.FirstStage, a.ID) == cmp.Or(b.FirstStage, b.ID) {
+		return a.Depth > b.Depth
+	}
 	x, y := a.used/float64(a.Weight), b.used/float64(b.Weight)
 	if x != y {
 		return x < y

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -49,7 +50,9 @@ type collection struct {
 	manifest    []byte
 	bytes       int64 // of its files
 	digest      [sha256.Size]byte
+	content     uint64 // see [output.Manifest.Content]; 0 without files
 	hasFiles    bool   // its outputs have any
+	emptyOutput string // one that needs files and has none
 	isClean     bool   // a shell has left nothing in its working directory
 	wroteInputs bool   // it wrote files to its inputs, which are not kept
 	note        []byte // for its stderr
@@ -155,6 +158,9 @@ func (c *collector) finish(x *execution.Execution, work *collection, failure *co
 	}
 	t.manifest, x.Result.HasObjects = work.manifest, x.Run.Uploads && output.HasObjects(work.manifest)
 	d := runState(x.Run)
+	if d.spec.GetLevel() >= level.Samples {
+		x.Result.Content = work.content
+	}
 	d.largestOutput = max(d.largestOutput, work.bytes)
 	if work.wanted && x.Stop != execution.StopKilled {
 		c.deliverer.count(x, work)
@@ -181,7 +187,7 @@ func (c *collection) gather(ctx context.Context) *collectError {
 	if c.wroteInputs && slices.ContainsFunc(c.job.Inputs, isDownloaded) {
 		c.note = append(c.note, discardedNote...)
 	}
-	return cmp.Or(failure, c.checkResultKept())
+	return cmp.Or(failure, c.checkResultKept(), c.checkEmptyOutput())
 }
 
 // discardedNote is for a task that has written beside a downloaded file.
@@ -235,6 +241,14 @@ func (c *collection) digestOutputs(ctx context.Context) *collectError {
 	}
 	c.manifest, c.bytes, c.hasFiles = m.Encode(), m.Bytes, len(m.Files) > 0
 	c.digest, c.note = output.Digest(c.manifest), emptyDirNote(m.EmptyDirs, c.files)
+	if c.hasFiles {
+		c.content = m.Content()
+	}
+	for _, o := range c.job.Outputs {
+		if c.job.RequiresFiles(o) && !slices.ContainsFunc(m.Files, func(f sheaf.File) bool { return f.Output == o.Name }) {
+			c.emptyOutput = o.Name
+		}
+	}
 	return nil
 }
 

@@ -121,7 +121,7 @@ func (in *inputs) open(job *sheaf.Job, from source.Config) ([]stage.Input, error
 			return nil, fmt.Errorf("its inputs cannot be read: input %q: %w", i.Name, err)
 		}
 		if cached, ok := src.(*cache.Source); ok && !in.isSingle {
-			cached.Retain = !i.Broadcast && readsWholeInputs(job) // a broadcast is staged only once
+			cached.Retain = !i.Broadcast && readsWholeInputs(job) && !job.IsPerSample(i) // a broadcast is staged only once
 			cached.Shared = i.Broadcast || cached.Retain
 		}
 		sources = append(sources, src)

@@ -37,6 +37,15 @@ func (c *collection) checkResultKept() *collectError {
 	return nil
 }
 
+// checkEmptyOutput fails a task whose sample would vanish from an output.
+func (c *collection) checkEmptyOutput() *collectError {
+	if c.emptyOutput == "" {
+		return nil
+	}
+	return &collectError{sheaf.FailOutput,
+		fmt.Sprintf("the task has written no file to output %q: if that may happen, set allow_empty = true there", c.emptyOutput)}
+}
+
 // outputPath returns how a task names a file of the job's first output.
 func outputPath(job *sheaf.Job) string {
 	if job.Task.IsShell() {

@@ -175,6 +175,7 @@ func (d *runData) coreSpec() execution.Spec {
 		Checkpoint: job.Task.Checkpoint,
 		Uploads:    d.sendsDirectly(),
 	}
+	s.FirstStage, s.Depth = sheaf.RunID(spec.GetFirstStage()), int(spec.GetDepth())
 	s.Slots = sheaf.RefersTo(&job.Task, workdir.SlotReference)
 	s.SameProgram = job.Meta[localexec.SameProgramMeta] != ""
 	hasFiles := len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task)

@@ -45,7 +45,9 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 	if full != nil {
 		own, req.Broadcasts = full.CutBroadcasts(job)
 		isRows := job.Split.Columns() != nil && job.Split.Listed == nil
-		if job.Split != nil && !isRows || job.Reuse { // other rows and counts read all inputs as they are
+		if job.HasSamples() {
+			req.Shard, req.Whole = withoutPlaceholders(own), false
+		} else if job.Split != nil && !isRows || job.Reuse { // other rows and counts read all inputs as they are
 			req.Shard, req.Whole = own, false
 			if isRows && job.Split.Batched() {
 				req.Shard.Data = own.Data[:1] // the other rows have no files
@@ -57,7 +59,13 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 		req.Workspace = d.task.Workspace(partition, attempt, string(id), &own)
 	}
 	if len(job.Inputs) > 0 {
-		req.Gather = func(context.Context, string) ([]stage.Input, error) { return in.open(job, s.cfg.Sources) }
+		req.Gather = func(ctx context.Context, _ string) ([]stage.Input, error) {
+			list, err := in.open(job, s.cfg.Sources)
+			if err != nil || !job.IsDownstream() {
+				return list, err
+			}
+			return openUpstream(ctx, job, int(partition), list, s.cfg.Sources)
+		}
 	}
 	return req
 }
@@ -100,6 +108,9 @@ func (s *stager) stage(x *execution.Execution) {
 				t := ensureTask(x)
 				t.space, t.restored = space, restored
 				s.loop.Core.Staged(x, s.loop.Now)
+			case errors.Is(err, errDropped):
+				runState(x.Run).tracing.noteNoTask(x)
+				s.loop.Core.PassedOver(x, s.loop.Now)
 			case errors.Is(err, source.ErrCredentials) && s.cfg.HasShell && !s.cfg.Transient: // each further item would fail too
 				s.loop.Fail(err)
 			case errors.Is(err, sandbox.ErrOutputs):

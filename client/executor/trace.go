@@ -79,6 +79,13 @@ func (t *tracing) noteExit(x *execution.Execution, ev *driverpb.Exited) {
 	}
 }
 
+// noteNoTask gives an empty trace to an execution that has run nothing.
+func (t *tracing) noteNoTask(x *execution.Execution) {
+	if runState(x.Run).job.Task.IsTraced() {
+		ensureTask(x).trace = new(deps.Trace).Encode()
+	}
+}
+
 // forReader names this machine in a trace that another node will keep for reuse.
 func (t *tracing) forReader(encoded []byte) []byte {
 	if t.host == "" || !t.paths.Reuse {

@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"crypto/sha256"
+
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -37,6 +39,7 @@ type location struct {
 	run       sheaf.RunID
 	partition int
 	attempt   uint32
+	digest    []byte // of its manifest
 	token     []byte
 	share     string // if set, the output is at the home of this share, and node is the keeper
 }
@@ -78,7 +81,11 @@ func (x *result) locate(ctx context.Context, partition int, refresh bool) (locat
 			return x.locateInPage(p, partition)
 		}
 	}
-	outs, err := x.queryOutputs(ctx, &wire.ReadOutputsRequest{From: uint32(partition), Most: pageOutputs})
+	req := &wire.ReadOutputsRequest{From: uint32(partition), Most: pageOutputs}
+	if x.isSingle {
+		req.Most = 1
+	}
+	outs, err := x.queryOutputs(ctx, req)
 	if err != nil {
 		return location{}, err
 	}
@@ -121,6 +128,9 @@ func (x *result) locateInPage(p page, partition int) (location, error) {
 	}
 	loc := location{node: sheaf.NodeID(outs.Nodes[outs.Node[i]]), run: x.run, partition: partition, attempt: outs.Attempt[i],
 		token: outs.GetToken()}
+	if len(outs.Digest) == sha256.Size*len(outs.Partition) {
+		loc.digest = outs.Digest[sha256.Size*i:][:sha256.Size]
+	}
 	if len(outs.MadeBy) > 0 && outs.MadeBy[i] > 0 {
 		producer := int(outs.MadeBy[i]) - 1
 		if producer >= len(outs.Runs) {

@@ -65,6 +65,7 @@ type result struct {
 	reader   *Reader
 	run      sheaf.RunID
 	output   string
+	isSingle bool // only one partition is read
 	pages    pageCache
 	activity swarm.Activity
 }

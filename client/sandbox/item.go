@@ -82,7 +82,8 @@ func (t *Task) rowItem(key string, mounts []*driverpb.Mount) Item {
 }
 
 // addItem adds the variables with the item of a partition.
-func addItem(vars map[string]string, split *sheaf.Split) {
+func addItem(vars map[string]string, job *sheaf.Job) {
+	split := job.Split
 	if split.Batched() { // a variable has only one value
 		return
 	}
@@ -93,7 +94,7 @@ func addItem(vars map[string]string, split *sheaf.Split) {
 		vars["SHEAF_ITEM_"+sheaf.VariableName(input)] = "${" + sheaf.TupleReference(input) + "}"
 	}
 	shared := sheaf.SharedVariables(split.Columns())
-	for _, c := range split.Columns() {
+	for _, c := range job.UsedColumns() {
 		v := sheaf.RowVariable(c)
 		if shared[v] == nil {
 			vars[v] = "${" + sheaf.RowReference(c) + "}"

@@ -35,7 +35,7 @@ func variables(run sheaf.RunID, job *sheaf.Job, n int, node Node) (map[string]st
 	if job.Task.Checkpoint {
 		vars[sheaf.CheckpointVariable] = sheaf.CheckpointMount
 	}
-	addItem(vars, job.Split)
+	addItem(vars, job)
 	if err := addPaths(vars, job); err != nil {
 		return nil, err
 	}

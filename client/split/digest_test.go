@@ -135,6 +135,8 @@ func TestEachSplitFieldIsWatchedOrNot(t *testing.T) {
 		"Records": {Records: sheaf.RecordsCSV}, "Header": {Header: 1}, "Stdin": {Stdin: true}, "Separator": {Separator: ";"},
 		"Quotes": {Quotes: sheaf.QuotesNone}, "Listed": {Listed: &sheaf.Listed{}},
 		"NoHeader": {NoHeader: true},
+		// Standing jobs cannot have it.
+		"From": {From: &sheaf.From{}},
 		// It acts through SkipDotfiles.
 		"TakesHidden": {TakesHidden: true},
 		// Stored digests include the files that it drops.

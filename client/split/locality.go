@@ -40,7 +40,8 @@ type locatedInput struct {
 
 func newLocator(job *sheaf.Job, sources source.Config) *locator {
 	l := &locator{inputs: map[string]*locatedInput{}, indexes: map[sheaf.NodeID]uint32{}}
-	if job.Split == nil || job.Split.Columns() != nil && job.Split.Listed == nil { // all partitions read the same
+	readsAll := job.Split == nil || job.Split.Columns() != nil && job.Split.Listed == nil && !job.HasSamples()
+	if readsAll || job.IsDownstream() { // the leader finds the upstream outputs
 		return l
 	}
 	for _, in := range job.WithoutBroadcasts().Inputs {

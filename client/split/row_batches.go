@@ -18,13 +18,15 @@ const rowOverhead = 9
 // rowBatcher collects rows in shards. The key of a shard is its first row. In a batch, each row is a datum with the row as its key,
 // and the first datum has the inputs. If the rows name files, each datum has its own file instead.
 type rowBatcher struct {
-	split  *sheaf.Split
-	sink   func(*shard.View) error
-	view   shard.View
-	inputs int                // number of their atoms
-	files  *shard.ListedFiles // nil unless the rows name files
-	stats  shard.Stats
-	rows   int
+	split      *sheaf.Split
+	sink       func(*shard.View) error
+	view       shard.View
+	inputs     int                // number of their atoms
+	files      *shard.ListedFiles // nil unless the rows name files
+	samples    *sampleFiles       // nil unless an input has files
+	inputBytes int64
+	stats      shard.Stats
+	rows       int
 
 	valueBytes, keyBytes int64 // of the open batch
 
@@ -42,6 +44,7 @@ func newRowBatcher(job *sheaf.Job, whole *shard.View, sink func(*shard.View) err
 		b.files = shard.NewListedFiles(job)
 	} else {
 		b.view, b.inputs = shard.View{Atoms: slices.Clone(whole.Atoms), Bytes: whole.Bytes}, len(whole.Atoms)
+		b.inputBytes = whole.Bytes
 	}
 	return b
 }
@@ -95,7 +98,10 @@ func (b *rowBatcher) addAtoms(row []string) error {
 	case len(v.Keys) > 0:
 		v.Atoms = append(v.Atoms, placeholderAtoms()...)
 	}
-	return nil
+	if b.samples == nil {
+		return nil
+	}
+	return b.samples.add(v, b.rows, row)
 }
 
 // endsBefore reports whether a row belongs to the next batch.
@@ -139,9 +145,6 @@ func (b *rowBatcher) emit(key string) error {
 	b.stats.Add(v)
 	err := b.sink(v)
 	v.Atoms, v.Keys, v.Ends = v.Atoms[:b.inputs], v.Keys[:0], v.Ends[:0]
-	b.valueBytes, b.keyBytes = 0, 0
-	if b.files != nil {
-		v.Bytes = 0
-	}
+	b.valueBytes, b.keyBytes, v.Bytes = 0, 0, b.inputBytes
 	return err
 }

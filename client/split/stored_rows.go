@@ -10,20 +10,20 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // StoredRows returns the rows that the servers hold for a run's table. It resumes an interrupted stream, and compares the rows
-// with the table's digest at the end.
+// with the table's digest at the end. A downstream run has no table: the servers derive its rows, and check their number.
 func StoredRows(run sheaf.RunID, table *sheaf.Rows, leader func(context.Context) (wire.ServersClient, uint64, error)) Rows {
 	return func(ctx context.Context, yield func([]string) error) error {
-		c := rows.NewChecker()
-		for c.Next() < table.Count {
-			err := readRows(ctx, run, table, leader, c, yield)
-			switch status.Code(err) {
+		for c := rows.NewChecker(); ; {
+			switch err := readRows(ctx, run, leader, c, yield); status.Code(err) {
 			case codes.OK:
+				return c.End(table)
 			case codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted:
 				if err := wait.Sleep(ctx, retryDelay); err != nil {
 					return err
@@ -32,18 +32,21 @@ func StoredRows(run sheaf.RunID, table *sheaf.Rows, leader func(context.Context)
 				return err
 			}
 		}
-		return c.End(table)
 	}
 }
 
 // InlineRows returns the rows in the chunks of a job's table; nil if there are none.
 func InlineRows(job *sheaf.Job, chunks [][]byte) Rows {
-	if len(chunks) == 0 || job.Split == nil || job.Split.Rows == nil {
+	if len(chunks) == 0 || job.Split == nil || job.Split.Rows == nil && job.Split.From == nil {
 		return nil
 	}
 	return func(_ context.Context, yield func([]string) error) error {
 		c := rows.NewChecker()
-		if err := c.Chunks(chunks, 0, job.Split.Rows.Count, yield); err != nil {
+		count, err := shard.Count(chunks)
+		if err == nil {
+			err = c.Chunks(chunks, 0, count, yield)
+		}
+		if err != nil {
 			return err
 		}
 		return c.End(job.Split.Rows)
@@ -51,7 +54,7 @@ func InlineRows(job *sheaf.Job, chunks [][]byte) Rows {
 }
 
 // readRows reads rows until the stream ends.
-func readRows(ctx context.Context, run sheaf.RunID, table *sheaf.Rows, leader func(context.Context) (wire.ServersClient, uint64, error),
+func readRows(ctx context.Context, run sheaf.RunID, leader func(context.Context) (wire.ServersClient, uint64, error),
 	c *rows.Checker, yield func([]string) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the stream if reading stops early
@@ -59,18 +62,13 @@ func readRows(ctx context.Context, run sheaf.RunID, table *sheaf.Rows, leader fu
 	if err != nil {
 		return err
 	}
-	stream, err := servers.ReadManifest(ctx,
-		&wire.ReadManifestRequest{Run: string(run), First: uint32(c.Next()), Count: uint32(table.Count - c.Next())})
+	stream, err := servers.ReadManifest(ctx, &wire.ReadManifestRequest{Run: string(run), First: uint32(c.Next())})
 	if err != nil {
 		return fmt.Errorf("read the rows of run %s: %w", run, err)
 	}
-	before := c.Next()
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			if c.Next() == before {
-				return sheaf.Internal.Errorf("the servers have %d of %d rows", before, table.Count)
-			}
 			return nil
 		}
 		if err != nil {

@@ -2,6 +2,7 @@ package split
 
 import (
 	"context"
+	"slices"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -28,18 +29,27 @@ func listCount(ctx context.Context, job *sheaf.Job, sources source.Config, sink 
 
 // listRows emits a shard for each row or batch of rows, with all inputs or with the files that the rows name.
 func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
+	if rows == nil && job.IsDownstream() {
+		return shard.Stats{}, sheaf.Invalid.New("the partitions of this job are those of an earlier one").WithField("split.from").
+			WithHint("run that one first")
+	}
 	if rows == nil || len(job.Split.Sweep) > 0 {
 		rows = jobRows(job.Split)
 	}
-	stats, v, err := wholeShard(ctx, job, sources)
+	common := *job
+	common.Inputs = slices.DeleteFunc(slices.Clone(job.Inputs), job.IsPerSample)
+	stats, v, err := wholeShard(ctx, &common, sources)
 	if err != nil {
 		return shard.Stats{}, err
 	}
-	if len(v.Atoms) == 0 {
+	if v.Atoms = append(v.Atoms, upstreamAtoms(job)...); len(v.Atoms) == 0 {
 		v.Atoms = placeholderAtoms()
 	}
 	columns, n := len(job.Split.Columns()), 0
 	batches := newRowBatcher(job, v, sink)
+	if batches.samples, err = listSampleFiles(ctx, job, rows, sources); err != nil {
+		return shard.Stats{}, err
+	}
 	err = rows(ctx, func(row []string) error {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -65,11 +75,15 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 	if err != nil {
 		return shard.Stats{}, err
 	}
-	if n == 0 && !job.Split.AllowEmpty {
+	if n == 0 && !job.Split.AllowEmpty && !job.IsDownstream() {
 		return shard.Stats{}, sheaf.Invalid.New("the table has no rows").WithField("split.rows").
 			WithHint("add one, or set allow_empty = true")
 	}
 	if job.Split.Listed != nil {
+		return batches.stats, nil
+	}
+	if batches.samples != nil {
+		batches.stats.Listed, batches.stats.Warnings = stats.Listed+batches.samples.listed, stats.Warnings
 		return batches.stats, nil
 	}
 	return wholeStats(stats, v, batches.stats.Partitions), nil

@@ -8,6 +8,8 @@ import (
 	"path"
 	"strings"
 
+	"encoding/binary"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -94,4 +96,15 @@ func CheckPath(p string) error {
 func Clip(name string) string {
 	const maxLen = 200 // bytes: enough to recognize the longest name of a file system
 	return sheaf.Shorten(name, maxLen)
+}
+
+// Content returns a digest of what a reader of the files can tell apart, except for their times. It is never 0. It is only compared with
+// that of the same partition, so 64 bits are enough.
+func (m Manifest) Content() uint64 {
+	var b []byte
+	for _, f := range m.Files {
+		b = fmt.Appendf(b, "%s\x00%s\x00%s\x00%s\x00%t\x00", f.Output, f.Path, f.SHA256, f.Link, f.Mode&0o111 != 0)
+	}
+	sum := sha256.Sum256(b)
+	return max(1, binary.BigEndian.Uint64(sum[:]))
 }

@@ -124,9 +124,9 @@ func (c *Checker) Chunks(data [][]byte, first, count int, yield func(row []strin
 	})
 }
 
-// End returns an error unless these were all rows of the table.
+// End returns an error unless these were all rows of the table, which may be nil.
 func (c *Checker) End(t *sheaf.Rows) error {
-	if c.next != t.Count || hex.EncodeToString(c.sum.Sum(nil)) != t.Digest {
+	if t != nil && (c.next != t.Count || hex.EncodeToString(c.sum.Sum(nil)) != t.Digest) {
 		return sheaf.Internal.Errorf("the %d stored rows are not the %d that were submitted", c.next, t.Count)
 	}
 	return nil

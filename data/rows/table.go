@@ -350,10 +350,15 @@ func (r *reader) eachLine(end byte, yield func(line int64, text []byte) error) e
 	}
 }
 
-// CheckTask is CheckUsed for the columns that a task refers to.
-func (t *Table) CheckTask(task *sheaf.Task) error {
+// CheckJob is CheckUsed for the columns that a job refers to.
+func (t *Table) CheckJob(job *sheaf.Job) error {
+	var used []string
+	if job.HasSamples() {
+		used = job.UsedColumns()
+	}
 	return t.CheckUsed(func(column int) bool {
 		name := t.Rows.Columns[column]
-		return sheaf.RefersTo(task, sheaf.RowReference(name)) || sheaf.RefersTo(task, sheaf.FirstReference(name))
+		return slices.Contains(used, name) || sheaf.RefersTo(&job.Task, sheaf.RowReference(name)) ||
+			sheaf.RefersTo(&job.Task, sheaf.FirstReference(name))
 	})
 }

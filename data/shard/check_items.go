@@ -13,6 +13,8 @@ func checkValues(s *sheaf.Split) error {
 	name := "rows"
 	if len(s.Sweep) > 0 {
 		name = "sweep"
+	} else if s.From != nil {
+		name = "from"
 	}
 	for _, x := range []struct {
 		name string
@@ -27,6 +29,10 @@ func checkValues(s *sheaf.Split) error {
 		{"each", s.Each},
 		{"records", s.Records != ""},
 		{"rows", s.Rows != nil && name != "rows"},
+		{"from", s.From != nil && name != "from"},
+		{"batch_size", s.From != nil && s.BatchSize > 1},
+		{"max_bytes", s.From != nil && s.MaxBytes != 0},
+		{"group_by", s.From != nil && s.GroupBy != ""},
 	} {
 		if x.set {
 			return invalid("split."+x.name, fmt.Sprintf("%s cannot be used together with %s", x.name, name),
@@ -40,7 +46,7 @@ func checkValues(s *sheaf.Split) error {
 		_, err := NewSweep(s.Sweep)
 		return err
 	}
-	return checkColumns("rows", "column", s.Rows.Columns)
+	return checkColumns("rows", "column", s.Columns())
 }
 
 // checkGroupColumn checks the group_by of a split with values.

@@ -24,16 +24,17 @@ type Fingerprinter struct {
 	// outdated.
 	ProgramsModifiedMs int64
 
-	indexed bool              // the task knows its partition's index
-	count   int               // number of partitions without a split, which tasks know; else 0
-	sources map[string]string // URL by input
-	items   bool              // each partition has an item of its own, which its task can refer to
-	columns []int             // the order of a row's values by the names of their columns
-	names   []string          // of the columns, in this order
-	batch   string            // for batches of rows, whose keys are hashed as they are: group_by, and the columns in their order
-	repeats map[uint64]uint32 // how many rows have had a fingerprint, by its first half
-	sum     hash.Hash
-	buf     []byte
+	indexed  bool              // the task knows its partition's index
+	count    int               // number of partitions without a split, which tasks know; else 0
+	sources  map[string]string // URL by input
+	items    bool              // each partition has an item of its own, which its task can refer to
+	columns  []int             // the order of a row's values by the names of their columns
+	names    []string          // of the columns, in this order
+	batch    string            // for batches of rows, whose keys are hashed as they are: group_by, and the columns in their order
+	repeats  map[uint64]uint32 // how many rows have had a fingerprint, by its first half
+	projects bool              // the rows of a batch are hashed by their columns too
+	sum      hash.Hash
+	buf      []byte
 }
 
 // NewFingerprinter returns a Fingerprinter for a job.
@@ -45,9 +46,12 @@ func NewFingerprinter(job *sheaf.Job) *Fingerprinter {
 	}
 	if s := job.Split; s != nil {
 		f.items = s.Each || s.Columns() != nil
-		f.setColumns(s.Columns())
+		f.setColumns(s.Columns(), job.UsedColumns())
 		if s.Batched() && s.Columns() != nil {
 			f.batch = sheaf.RowKey(append([]string{s.GroupBy}, s.Columns()...))
+		}
+		if f.projects = job.HasSamples(); f.projects && f.batch != "" {
+			f.batch = sheaf.RowKey([]string{s.GroupBy})
 		}
 	}
 	for _, in := range job.Inputs {
@@ -61,14 +65,28 @@ func NewFingerprinter(job *sheaf.Job) *Fingerprinter {
 	return f
 }
 
-// setColumns sorts the columns by name, so that moved columns change no fingerprint.
-func (f *Fingerprinter) setColumns(names []string) {
-	for i := range names {
-		f.columns = append(f.columns, i)
+// setColumns sorts the used columns by name, so that moved columns change no fingerprint.
+func (f *Fingerprinter) setColumns(names, used []string) {
+	if len(names) > 0 {
+		f.columns = []int{}
+	}
+	for i, name := range names {
+		if slices.Contains(used, name) {
+			f.columns = append(f.columns, i)
+		}
 	}
 	slices.SortStableFunc(f.columns, func(a, b int) int { return strings.Compare(names[a], names[b]) })
 	for _, i := range f.columns {
 		f.names = append(f.names, names[i])
+	}
+}
+
+func (f *Fingerprinter) putRow(key string) {
+	row := sheaf.RowValues(key)
+	f.putUint(uint64(len(f.columns)))
+	for i, c := range f.columns {
+		f.putString(f.names[i])
+		f.putString(row[c])
 	}
 }
 
@@ -89,12 +107,7 @@ func (f *Fingerprinter) Fingerprint(v *View) Fingerprint {
 		f.putUint(uint64(f.count))
 	}
 	if f.columns != nil {
-		row := sheaf.RowValues(v.Key)
-		f.putUint(uint64(len(f.columns)))
-		for i, c := range f.columns {
-			f.putString(f.names[i])
-			f.putString(row[c])
-		}
+		f.putRow(v.Key)
 	} else {
 		f.putString(v.Key)
 	}
@@ -103,7 +116,11 @@ func (f *Fingerprinter) Fingerprint(v *View) Fingerprint {
 	}
 	f.putUint(uint64(len(v.Keys)))
 	for _, k := range v.Keys {
-		f.putString(k)
+		if f.projects && k != "" { // a broadcast input has no key
+			f.putRow(k)
+		} else {
+			f.putString(k)
+		}
 	}
 	end := 0
 	for i := range v.Atoms {

@@ -304,3 +304,15 @@ func (c *chunk) checkEnd() error {
 	}
 	return nil
 }
+
+// Count returns the number of partitions in a manifest.
+func Count(chunks [][]byte) (int, error) {
+	if len(chunks) == 0 {
+		return 0, nil
+	}
+	last, err := openChunk(chunks[len(chunks)-1])
+	if err != nil {
+		return 0, err
+	}
+	return last.first + last.started, nil
+}

@@ -87,7 +87,7 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, dots: dots(s), confirmsSkipping: s.SkipHidden,
 		field: "split", onlyInput: everyInput,
 	}
-	if s.Columns() != nil || s.Rows != nil {
+	if s.HasRows() {
 		return r, userErrors(checkValues(s), checkListed(job))
 	}
 	err := errors.Join(checkListed(job), checkEach(s), r.checkBatching(), r.setGroups(s.GroupBy, s.Combine != nil))

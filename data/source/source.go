@@ -130,6 +130,9 @@ type Config struct {
 	// Stamps, unless it is nil, keeps stamps for later processes.
 	Stamps *StampTable
 
+	// Partition opens what one partition has committed to the output at a job:// URL, also while its run continues. It need not be closed.
+	Partition func(rawURL string, partition int) Source
+
 	// TaskEnv has the variables that exec tasks inherit on this node, as NAME=value. They say where a task's programs are.
 	TaskEnv []string
 	// InheritedPath, if it is set, is the PATH that they inherit without those. Attributes has what their own PATH may refer to.

@@ -10,6 +10,14 @@ import (
 // ForJob returns the level above the [Floor] that a job requires, and the feature that requires it: agents below that level would ignore
 // the feature. It returns [First] for a job that all agents can run.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	switch {
+	case j.IsDownstream():
+		return Samples, "splits with from"
+	case j.HasSamples():
+		return Samples, "inputs with files"
+	case slices.ContainsFunc(j.Results(), func(o sheaf.Output) bool { return o.AllowEmpty || o.NeedsFiles || o.Intermediate }):
+		return Samples, "outputs with allow_empty or intermediate"
+	}
 	if feature = defaultsFeature(j); feature != "" {
 		return Defaults, feature
 	}

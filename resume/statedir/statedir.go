@@ -70,15 +70,32 @@ func Hash(dir string, key []string) string {
 
 // OpenPipeline is Open for the jobs of a file.
 func OpenPipeline(jobspec string, key ...string) (*Dir, error) {
-	file, err := hostpath.Abs(jobspec)
+	name, err := pipelineName(jobspec, key)
 	if err != nil {
 		return nil, err
+	}
+	return create(name)
+}
+
+// HasPipeline reports whether [OpenPipeline] would find a state.
+func HasPipeline(jobspec string, key ...string) bool {
+	name, err := pipelineName(jobspec, key)
+	return err == nil && slices.ContainsFunc(Roots(), func(root string) bool {
+		_, err := os.Stat(filepath.Join(root, runsDir, name))
+		return err == nil
+	})
+}
+
+func pipelineName(jobspec string, key []string) (string, error) {
+	file, err := hostpath.Abs(jobspec)
+	if err != nil {
+		return "", err
 	}
 	origin, err := Locate()
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	return create(Hash(origin.Path, append([]string{"pipeline", origin.Translate(file)}, key...)))
+	return Hash(origin.Path, append([]string{"pipeline", origin.Translate(file)}, key...)), nil
 }
 
 // OpenShared is like Open, for state that belongs to no working directory. name is a valid file name.

@@ -115,6 +115,7 @@ func (s *step) retryOrFail(r *state.RunTxn, i int, row table.Row, policy string,
 		}
 	}
 	t.Set(i, row)
+	s.unsettle(r, oneRow(i))
 	if r.AwaitsMemory(row) {
 		r.Change().AwaitingMemory++
 	}

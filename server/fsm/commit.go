@@ -110,6 +110,10 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 		return wire.Verdict_VERDICT_PUSH
 	}
 	b.measure(i, &b.used)
+	if r.IsDownstream() && sheaf.FailureKind(b.Failure[i]) == sheaf.FailStage && s.awaitsLostInput(r, p) {
+		s.endAttempt(r, p, attempt, b.node, endFree{})
+		return wire.Verdict_VERDICT_RECORDED
+	}
 	if outcome == sheaf.OutcomeLost {
 		var ending attemptEnd = s.clientLoss(b, i)
 		if s.saveCheckpoint(b, i) || s.preempted(b, i) {
@@ -148,7 +152,11 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	row.ExitCode, row.StartedMs, row.DurationMs = b.ExitCode[i], b.StartedMs[i], b.DurationMs[i]
 	row.CPUMs, row.PeakKiB = b.CpuMs[i], b.PeakMemoryKib[i]
 	row.Output = b.digest(i)
+	if len(b.Content) > 0 && s.Level() >= level.Samples {
+		row.Content = b.Content[i]
+	}
 	t.Set(p, row)
+	s.unsettleBelow(r, oneRow(p))
 	if PlantedFault == faultStaleCopy && row.Generation > 0 {
 		t.SetHolders(p, table.Holders{Node: row.Node, Copy: row.Node%2 + 1})
 	}

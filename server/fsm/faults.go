@@ -9,4 +9,8 @@ const (
 	faultNoPush      = "nopush"      // a transient client commits its result before a holder has it
 	faultStaleQuota  = "stalequota"  // the placements of one plan do not count against each other's quota
 	faultStaleCopy   = "stalecopy"   // an output that is made again counts the copy of the earlier one
+
+	faultAnyInput       = "anyinput"       // a downstream partition reuses an output whatever that has read
+	faultKeepOutdated   = "keepoutdated"   // an attempt continues although its input was replaced
+	faultKeepCandidates = "keepcandidates" // a downstream run keeps outputs that it has not reused
 )

@@ -79,6 +79,7 @@ func (m *Machine) apply(index uint64, data []byte) (Reply, error) {
 	var rejection *sheaf.Error
 	switch {
 	case err == nil:
+		s.settleStages()
 		s.Commit()
 	case errors.As(err, &rejection):
 		s.Abort()
@@ -132,6 +133,7 @@ type step struct {
 	quotaUsed map[string]state.Amounts
 	// lastInvalidated is the run that last invalidated an output.
 	lastInvalidated *state.RunTxn
+	unsettled       []unsettled
 }
 
 // Reply is the outcome of a command. Fields that do not apply to the command are zero.
@@ -150,13 +152,14 @@ type Reply struct {
 	Verdict    wire.Verdict       // PutChunk, SealManifest, SealResult; set with Err too
 	Ended      []*wire.Executions // NodePrepareFailed, Release: the executions that the command ended
 	// any: runs that waited for a run which the command ended, and now run or have failed; runs that were replaced
-	Freed      []sheaf.RunID
-	Status     sheaf.RunStatus // RegisterJob, CancelRun, RetryRun: the run's status after the command
-	Partitions int             // RetryRun, InvalidateOutput: number of partitions that run again
-	Adopted    int             // AdoptOutputs: number of partitions reused
-	Digest     string          // SetImageDigest: the pinned digest
-	Moved      int             // MoveOutputs, ChangeCopies: number of outputs whose holders have changed
-	Lost       int             // InvalidateOutput with note: number of outputs newly known to be lost
+	Freed       []sheaf.RunID
+	Invalidated []sheaf.RunID   // any: stages that have lost outputs or attempts through a change in another one
+	Status      sheaf.RunStatus // RegisterJob, CancelRun, RetryRun: the run's status after the command
+	Partitions  int             // RetryRun, InvalidateOutput: number of partitions that run again
+	Adopted     int             // AdoptOutputs: number of partitions reused
+	Digest      string          // SetImageDigest: the pinned digest
+	Moved       int             // MoveOutputs, ChangeCopies: number of outputs whose holders have changed
+	Lost        int             // InvalidateOutput with note: number of outputs newly known to be lost
 }
 
 // PlacementResult is the outcome of one placement.

@@ -158,7 +158,7 @@ func (s *step) sealManifest(c *SealManifest) error {
 	row := r.Change()
 	row.Manifest.Sealed, row.Split.Active, row.Split.Done = true, false, true
 	parts := int(row.Manifest.Partitions)
-	if r.Share == nil && parts == 0 && !r.Job.Split.AllowEmpty { // a count is never 0
+	if r.Share == nil && parts == 0 && !r.Job.Split.AllowEmpty && !r.IsDownstream() { // a count is never 0
 		s.stop(r, state.StopSplit, "the split matched nothing")
 		return nil
 	}
@@ -171,6 +171,11 @@ func (s *step) sealManifest(c *SealManifest) error {
 	row.Partitions = table.New(parts)
 	row.Reuse.Pending = r.Job.Reuse && !r.Rerun && parts > 0
 	row.Status = sheaf.RunRunning
+	if r.IsDownstream() && parts > 0 {
+		r.Table().Transition(0, parts-1, pending, table.Waiting, false)
+	}
+	s.unsettle(r, allRows)
+	s.unsettleBelow(r, allRows)
 	s.advance(r)
 	return nil
 }
@@ -195,6 +200,11 @@ func (s *step) sealDraft(r *state.RunTxn, k *wire.ManifestSeal) error {
 	}
 	if s := r.Job.Split; s != nil && s.Rows != nil && r.Share == nil && !s.Batched() && int(parts) != s.Rows.Count {
 		return sheaf.Invalid.Errorf("the manifest of run %s has %d partitions, and its table has %d rows", k.Run, parts, s.Rows.Count)
+	}
+	for _, id := range r.Stage.Upstream {
+		if up := s.Peek(id).Partitions; up == nil || up.Len() != int(parts) {
+			return sheaf.Invalid.Errorf("the manifest of run %s has %d partitions, unlike run %s", k.Run, parts, id)
+		}
 	}
 	if err := checkLargest(k, d.first); err != nil {
 		return err

@@ -53,6 +53,7 @@ func (s *step) growMemory(r *state.RunTxn) bool {
 		if r.AwaitsMemory(t.Row(i)) {
 			r.Succeeded(i)
 			t.Transition(i, i, retryable, sheaf.PartitionPending, true)
+			s.unsettle(r, oneRow(i))
 		}
 	}
 	r.ForgetMemoryErrors()

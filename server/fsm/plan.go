@@ -112,13 +112,18 @@ func (s *step) markStarted(r *state.RunTxn) {
 	if row.StartedMs == 0 {
 		row.StartedMs = s.TimeMs()
 	}
-	if row.DeadlineMs == 0 && row.Job.Timeout > 0 {
+	s.startDeadline(row)
+}
+
+// startDeadline begins the timeout of a run. That of a downstream run counts from the end of its upstream runs.
+func (s *step) startDeadline(row *state.Run) {
+	if row.DeadlineMs == 0 && row.Job.Timeout > 0 && !row.Stage.AwaitsEnd {
 		row.DeadlineMs = s.TimeMs() + max(int64(row.Job.Timeout)/1e6, 1)
 	}
 }
 
 func (s *step) placeSplit(r *state.RunTxn, n *state.Node) PlacementResult {
-	if !r.Job.Splits() || r.Partitions != nil || r.WaitsForRows() || !r.Split.Ready(s.TimeMs()) {
+	if !r.Job.Splits() || r.Partitions != nil || r.WaitsForRows() || r.Stage.AwaitsSplit || !r.Split.Ready(s.TimeMs()) {
 		return PlacementResult{Rejected: 1, Reason: "the run needs no split now"}
 	}
 	row := r.Change()

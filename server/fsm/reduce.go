@@ -15,7 +15,7 @@ func (s *step) startReduceOrMerge(r *state.RunTxn) {
 	row.Status = sheaf.RunMerging
 	publishesNothing := row.Job.Publish.IsSelective() && !r.HasOutputs()
 	if row.Job.Reduce == nil || publishesNothing || row.Reduce.Done || row.Reduce.Error != "" || r.Stop != state.StopNone ||
-		c.Failed+c.Cancelled > row.Job.Failure.Tolerate.Of(c.Total) {
+		row.FailsWith(c) {
 		return
 	}
 	row.Status = sheaf.RunReducing

@@ -11,12 +11,23 @@ import (
 
 // Sets of states that a retry distinguishes.
 var (
-	unfinished = table.Set(sheaf.PartitionPending, sheaf.PartitionAssigned)
+	unfinished = table.Set(sheaf.PartitionPending, sheaf.PartitionAssigned, table.Waiting)
 	retryable  = table.Set(sheaf.PartitionFailed, sheaf.PartitionCancelled)
 	committed  = table.Set(sheaf.PartitionSucceeded, sheaf.PartitionReused)
 )
 
 func (s *step) retryRun(c *RetryRun) error {
+	if err := s.retryAlone(c); err != nil {
+		return err
+	}
+	r := s.Run(sheaf.RunID(c.Run))
+	s.unsettle(r, allRows)
+	s.unsettleBelow(r, allRows)
+	return s.retryStages(r)
+}
+
+// retryAlone retries a run without the stages after it.
+func (s *step) retryAlone(c *RetryRun) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil:
@@ -93,7 +104,7 @@ func (s *step) retryRun(c *RetryRun) error {
 	}
 	row.Status = sheaf.RunRunning
 	recountAwaitingMemory(r)
-	if remerge {
+	if remerge && !r.IsDownstream() { // a stage first checks its inputs again
 		if reduced.Done {
 			row.Reduce = reduced
 		}
@@ -232,7 +243,7 @@ func invalidatedRow(row table.Row) table.Row {
 	row.State, row.StartedMs, row.Attempt, row.Node = sheaf.PartitionPending, 0, 0, 0
 	row.Generation++
 	row.Failures, row.Losses, row.Failure = 0, 0, sheaf.FailNone
-	row.Output = table.Digest{}
+	row.Output, row.Content = table.Digest{}, 0
 	return row
 }
 
@@ -244,6 +255,12 @@ func (s *step) retrySplit(r *state.RunTxn, c *RetryRun) error {
 	if r.WaitsForRows() {
 		return sheaf.Conflict.New("run " + c.Run + " cannot be split: " + rowsMissing(r.Run))
 	}
+	s.restartSplit(r)
+	s.reply.Status = r.Status
+	return nil
+}
+
+func (s *step) restartSplit(r *state.RunTxn) {
 	row := s.nextGeneration(r)
 	row.Status = sheaf.RunPending
 	row.Split = state.Exec{Fence: row.Split.Fence}
@@ -253,8 +270,6 @@ func (s *step) retrySplit(r *state.RunTxn, c *RetryRun) error {
 			IsPrivate: row.Spread.IsPrivate}
 	}
 	r.ForgetErrors()
-	s.reply.Status = row.Status
-	return nil
 }
 
 // nextGeneration starts the next generation of a run, and forgets how the last one ended.
@@ -263,6 +278,7 @@ func (s *step) nextGeneration(r *state.RunTxn) *state.Run {
 	s.recordFailedGeneration(row)
 	row.Generation++
 	row.Stop, row.Error, row.EndedMs, row.DeadlineMs = state.StopNone, "", 0, 0
+	row.Stage.Excused = 0
 	row.Prepare, row.Lost, row.Conflict, row.OneCopy = nil, nil, nil, ""
 	row.Result = row.Result.Carryover()
 	row.Result.Superseded = row.Result.Published && s.Level() >= level.Recovery

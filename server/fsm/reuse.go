@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-var pending = table.Set(sheaf.PartitionPending)
+var pending, waiting = table.Set(sheaf.PartitionPending), table.Set(table.Waiting)
 
 // adoptOutputs reuses outputs that earlier runs produced from equal shards. The leader has compared the manifests and found the shards
 // equal. Everything else is checked here. The reply reports how many outputs were reused.
@@ -39,6 +39,8 @@ func (s *step) adoptOutputs(c *AdoptOutputs) error {
 	a.reuse.Pending = !c.Done
 	r.Change().Reuse = a.reuse
 	if c.Done {
+		s.unsettle(r, allRows)
+		s.unsettleBelow(r, allRows)
 		s.advance(r)
 	}
 	return nil
@@ -95,7 +97,7 @@ func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 	t := a.r.Table()
 	var next state.ReusedRange // the current range; Count is 0 if there is none
 	end := func() {
-		if next.Count > 0 {
+		if next.Count > 0 { // waiting partitions stay so: for them it is a candidate
 			t.Transition(int(next.First), int(next.First+next.Count)-1, pending, sheaf.PartitionReused, false)
 			a.reply.Adopted += int(next.Count)
 			a.ranges = append(a.ranges, next)
@@ -107,7 +109,7 @@ func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 		if p >= uint64(t.Len()) || q >= uint64(source.Partitions.Len()) || len(a.reuse.Ranges)+len(a.ranges) >= state.MaxReusedRanges {
 			break
 		}
-		if row := t.Row(int(p)); row.State != sheaf.PartitionPending || row.Fence != 0 {
+		if row := t.Row(int(p)); !(pending | waiting).Has(row.State) || row.Fence != 0 {
 			continue // already placed or reused
 		}
 		m, ok := a.origins.Lookup(source, int(q))
@@ -131,7 +133,14 @@ func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 // invalidate makes this run produce an output again, whichever run produced it before. Merges and reduces of other runs that use this run's
 // outputs start again, since they may have read the lost output. A merge whose result is sealed continues.
 func (s *step) invalidate(r *state.RunTxn, i int, row table.Row) {
+	s.dropOutput(r, i, row)
+	s.unsettle(r, oneRow(i))
+}
+
+// dropOutput is invalidate for a caller that settles the partition itself.
+func (s *step) dropOutput(r *state.RunTxn, i int, row table.Row) {
 	r.Table().Set(i, invalidatedRow(row))
+	s.unsettleBelow(r, oneRow(i))
 	if !r.Job.Reuse {
 		return
 	}

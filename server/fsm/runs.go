@@ -87,8 +87,14 @@ func (s *step) registerJob(c *RegisterJob) error {
 	if err := s.resolveInputs(r); err != nil {
 		return err
 	}
+	if job.IsDownstream() {
+		if err := s.joinStages(r); err != nil {
+			return err
+		}
+	}
 	r.Submitter = c.Submitter
 	row := s.InsertRun(r)
+	s.addDependent(row)
 	row.Charge(sheaf.UsageTotals{Runs: 1})
 	if reason := s.failedDependency(r.WaitsFor); reason != "" {
 		s.stop(row, state.StopAfterRun, reason)
@@ -285,7 +291,7 @@ func (s *step) advance(r *state.RunTxn) {
 	if r.Status != sheaf.RunRunning && r.Status != sheaf.RunPending || r.Partitions == nil {
 		return
 	}
-	if c := r.Counts(); c.Pending+c.Assigned > 0 || s.growMemory(r) {
+	if c := r.Counts(); c.Pending+c.Assigned > 0 || s.growMemory(r) || !s.mayFinishStage(r) {
 		return
 	}
 	if r.NeedsMerge() && r.Stop != state.StopConflict { // outputs that are known to conflict need no merge attempt
@@ -301,7 +307,7 @@ func (s *step) conclude(r *state.RunTxn) {
 	switch c := r.Counts(); {
 	case r.Stop != state.StopNone:
 		s.finish(r, sheaf.RunFailed, r.Error)
-	case c.Failed+c.Cancelled > r.Job.Failure.Tolerate.Of(c.Total):
+	case r.FailsWith(c):
 		s.finish(r, sheaf.RunFailed, r.FailureSummary(r.Counts(), true))
 	case r.Reduce.Error != "":
 		s.finish(r, sheaf.RunFailed, r.Reduce.Error)
@@ -327,6 +333,7 @@ func (s *step) finish(r *state.RunTxn, status sheaf.RunStatus, reason string) {
 		s.offerResult(r.Run)
 	}
 	s.releaseDependents(r)
+	s.unsettleBelow(r, allRows)
 }
 
 func (s *step) dropBackups(r *state.RunTxn) {

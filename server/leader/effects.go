@@ -73,6 +73,9 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, old *state.Snapshot, m
 	if e.Invalidated != "" {
 		t.outputsInvalidated(e.Invalidated)
 	}
+	for _, id := range reply.Invalidated {
+		t.outputsInvalidated(id)
+	}
 	for _, p := range e.Placements {
 		if r := snap.Run(sheaf.RunID(p.Run)); r != nil {
 			if p.Backup {
@@ -84,7 +87,7 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, old *state.Snapshot, m
 	if len(e.Placements) > 0 {
 		t.balancer.Wake()
 	}
-	if e.Kills {
+	if e.Kills || len(reply.Invalidated) > 0 {
 		t.Hub.CheckKills()
 	}
 	if len(snap.Quotas()) > 0 {
@@ -151,7 +154,7 @@ func (t *Term) reconcileRun(r *state.Run) {
 	t.deadlines.observe(r)
 	need := r.Need(t.Clock.NowMs())
 	t.Evaluator.Enqueue(r, need)
-	if need.Ready == 0 && r.InFlight() > 0 {
+	if need.Ready == 0 && r.InFlight() > 0 && r.Counts().Waiting == 0 {
 		t.tails.Check(r)
 	}
 }

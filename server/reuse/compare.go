@@ -112,6 +112,9 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, nodes Nod
 		return err
 	}
 	n, available := int(r.Manifest.Partitions), newOutputs(snap, nodes, m)
+	if r.IsDownstream() {
+		available.upstream = snap.Upstream(r.Stage.Upstream)
+	}
 	for first := 0; first < n; first += blockLen {
 		b := newBlock(available, first, min(blockLen, n-first))
 		if err := b.search(ctx, m, r, id.Stamp != 0, sources); err != nil {
@@ -251,7 +254,7 @@ func (b *block) matchEqualChunks(r, source *state.Run) {
 			continue
 		}
 		for p := max(int(c.First), b.first); p < min(int(c.First+c.Count), b.first+b.len()); p++ {
-			if i := p - b.first; b.locations[i].source == 0 && b.outputs.available(source, p) {
+			if i := p - b.first; b.locations[i].source == 0 && b.outputs.available(source, p) && b.outputs.mayHaveInput(p, source, p) {
 				b.markFound(uint32(i), uint32(p))
 			}
 		}
@@ -268,7 +271,7 @@ func (b *block) offer(q int, id shard.ID) bool {
 		return true
 	}
 	for ; slot > 0; slot = b.next[slot-1] {
-		if b.locations[slot-1].source == 0 {
+		if b.locations[slot-1].source == 0 && b.outputs.mayHaveInput(b.first+int(slot)-1, b.sources[len(b.sources)-1], q) {
 			b.markFound(slot-1, uint32(q))
 		}
 	}

@@ -54,7 +54,11 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, 
 	default:
 		d.last = earlier[0]
 		planned := facts(job, d.last.Image, partitions, snap.Level() >= level.Defaults)
-		if err := d.index(ctx, m, newOutputs(snap, nodes, m), earlier, sheaf.TaskKey(planned), stamped); err != nil {
+		d.outputs = newOutputs(snap, nodes, m)
+		if ids, err := snap.PinnedUpstream(job); job.IsDownstream() && err == nil {
+			d.outputs.upstream = snap.Upstream(ids)
+		}
+		if err := d.index(ctx, m, d.outputs, earlier, sheaf.TaskKey(planned), stamped); err != nil {
 			return err
 		}
 		if changed := changedFacts(Facts(d.last), planned); len(changed) > 0 {
@@ -90,6 +94,7 @@ type differ struct {
 	commonReasons []string // why every partition runs
 	taskChange    string   // how the task differs from that of the last run; "" if it does not
 	last          *state.Run
+	outputs       outputs
 	indexed       bool // as in manifests
 	available     map[shard.ID]partitionRef
 	unavailable   map[shard.ID]string // partitions that ran before without an output, and why they have none
@@ -143,7 +148,8 @@ func (d *differ) classify(p int, f shard.ID) {
 	if d.stamped[f.Print] == nil {
 		f.Stamp = 0
 	}
-	if m, ok := d.available[f]; ok {
+	m, isAvailable := d.available[f]
+	if isAvailable && d.outputs.mayHaveInput(p, m.run, m.partition) {
 		if n := len(d.lines) - 1; n >= 0 && d.lines[n].From == m.run.ID && d.lines[n].Last == p-1 &&
 			d.lines[n].FromFirst+p-d.lines[n].First == m.partition {
 			d.lines[n].Last = p
@@ -156,6 +162,8 @@ func (d *differ) classify(p int, f shard.ID) {
 	switch {
 	case d.commonReasons != nil:
 		reasons = d.commonReasons
+	case isAvailable:
+		reasons = []string{upstreamChanged}
 	case d.unavailable[f] != "":
 		reasons = []string{d.unavailable[f]}
 	case d.taskChange != "":

@@ -30,7 +30,7 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Node
 	}
 	m := newManifests(store, r.Job)
 	d := &differ{last: earlier[0], indexed: m.indexed && r.Job.Split != nil, lines: []Line{{First: p, Last: p}}, unknown: []int{0}}
-	if _, reused := r.ReusedRangeAt(p); reused {
+	if _, reused := r.ReusedRangeAt(p); reused && !r.IsDownstream() {
 		return []string{"its reused output was lost, so it ran again"}, nil
 	}
 	if _, err := m.loadStart(r); err != nil {
@@ -99,7 +99,9 @@ func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state
 				return false
 			}
 			reasons = origins.unavailableReason(x, q)
-			if origins.available(x, q) {
+			if made, ok := origins.Lookup(x, q); ok && r.IsDownstream() && made.Row.Input != r.Row(p).Input {
+				reasons = upstreamChanged
+			} else if origins.available(x, q) {
 				reasons = fmt.Sprintf("partition %d of run %s produced the same output later, or was unreachable then", q, x.ID)
 				if keep := r.Job.Keep; keep > 0 && len(r.Reuse.Producers) >= keep {
 					reasons = fmt.Sprintf(

@@ -8,7 +8,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const programChanged = "a file that the command names has changed"
+const (
+	programChanged  = "a file that the command names has changed"
+	upstreamChanged = "its upstream output has changed"
+)
 
 // outputs finds the outputs that a job can reuse.
 type outputs struct {
@@ -21,6 +24,8 @@ type outputs struct {
 	// Earlier versions reused outputs that these rules forbid, so they also apply to the producer of a reused output.
 	indexed bool                  // as in manifests
 	trusted func(*state.Run) bool // as in manifests; nil while stamps are compared
+
+	upstream *state.Upstream // nil unless the job is downstream
 
 	programsMs  int64              // as in manifests
 	regions     map[uint32]string  // of the other regions, by the numbers of their rows
@@ -52,7 +57,25 @@ func (o outputs) available(r *state.Run, i int) bool {
 	if !ok || o.oldSecret(m) || o.indexed && m.Partition != i || o.trusted != nil && m.Run != r && !o.trusted(m.Run) {
 		return false
 	}
-	return o.Reachable(m) && o.nodes.StdoutComplete(m) && o.change(r, m) == ""
+	return o.Reachable(m) && o.nodes.StdoutComplete(m) && !o.mayLackFiles(m.Run) && o.change(r, m) == ""
+}
+
+// mayLackFiles reports whether a run has accepted an empty output that the job does not.
+func (o outputs) mayLackFiles(r *state.Run) bool {
+	return slices.ContainsFunc(r.Job.Outputs, func(earlier sheaf.Output) bool {
+		return !r.Job.RequiresFiles(earlier) &&
+			slices.ContainsFunc(o.job.Outputs, func(now sheaf.Output) bool { return now.Name == earlier.Name && o.job.RequiresFiles(now) })
+	})
+}
+
+// mayHaveInput reports whether partition i of a run has read what partition p of the job will, as far as that is known yet.
+func (o outputs) mayHaveInput(p int, r *state.Run, i int) bool {
+	input := o.upstream.Input(p)
+	if input == 0 {
+		return true
+	}
+	m, _ := o.Lookup(r, i)
+	return m.Row.Input == input
 }
 
 // oldSecret reports whether an output of this region may have been produced with an earlier value of a secret.

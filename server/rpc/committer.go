@@ -19,7 +19,7 @@ const (
 	// maxQueuedParts is the maximum number of queued parts. When it is reached, the stream readers block.
 	maxQueuedParts = 64
 	// itemBytes is the approximate size of a result without its message and stderr. It includes the digest of 32 bytes.
-	itemBytes = 72
+	itemBytes = 80
 	// maxPartBytes is the maximum size of a part of a client's results. Small parts fill commands well.
 	maxPartBytes = 16 << 10
 )

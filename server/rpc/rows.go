@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -12,6 +13,9 @@ import (
 func (s *Service) readRows(r *state.Run, req *wire.ReadManifestRequest, st grpc.ServerStreamingServer[wire.ManifestChunk]) error {
 	if r == nil || r.WaitsForRows() {
 		return sheaf.NotFound.Errorf("the rows of run %s are incomplete", req.Run)
+	}
+	if r.IsDownstream() {
+		return s.readUpstreamRows(r, req, st)
 	}
 	for seq, k := range r.Rows {
 		if k.First+k.Count <= req.First {
@@ -23,6 +27,22 @@ func (s *Service) readRows(r *state.Run, req *wire.ReadManifestRequest, st grpc.
 		}
 		if err := st.Send(&wire.ManifestChunk{Run: req.Run, Sequence: uint32(seq), First: k.First, Count: k.Count,
 			Data: data}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readUpstreamRows is readRows for a downstream run.
+func (s *Service) readUpstreamRows(r *state.Run, req *wire.ReadManifestRequest, st grpc.ServerStreamingServer[wire.ManifestChunk]) error {
+	table, err := outputs.UpstreamRows(st.Context(), s.store, s.store.Snapshot().Run(r.Stage.Upstream[0]), r.Job.Split.Columns())
+	if err != nil {
+		return err
+	}
+	for seq, k := range table {
+		err := st.Send(&wire.ManifestChunk{Run: req.Run, Sequence: uint32(seq), First: uint32(k.First), Count: uint32(k.Count),
+			Data: k.Data})
+		if err != nil {
 			return err
 		}
 	}

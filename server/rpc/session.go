@@ -501,6 +501,7 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 		Run: string(run), Generation: r.Generation, JobJson: r.SpecJSON(), Partitions: uint32(r.Counts().Total), ImageDigest: r.Image,
 		Priority: uint32(r.Priority()), Rerun: r.Rerun, HasMemoryQuota: hasMemoryQuota,
 		ReduceDigest: r.Reduce.Image, Share: r.Share != nil, FirstPartition: r.FirstListed(), Level: snap.Level(),
+		FirstStage: string(r.Stage.First), Depth: uint32(r.Stage.Depth),
 	}
 	if r.Manifest.Sealed {
 		spec.SplitAttempt, spec.ManifestDigest = r.Manifest.Attempt, r.Manifest.Root[:]

@@ -1,11 +1,18 @@
 package scheduler
 
-import "github.com/sheaf-run/agent/sheaf"
+import (
+	"maps"
+	"slices"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
 
 // Locality has the nodes that a run's partitions prefer. Schedule keeps its position in it, so only one call may use it at a time.
 type Locality struct {
 	Nodes  []sheaf.NodeID
 	Column []uint32 // of each partition: index in Nodes, plus 1; 0 or missing for none
+	// Listed replaces Column for a run that learns its preferences late. It is made for one plan, and has only partitions of that.
+	Listed map[int]uint32
 
 	queues []queue // by index in Nodes; nil before the first plan
 	byNode map[sheaf.NodeID]*queue
@@ -37,6 +44,10 @@ func (l *Locality) build() {
 	for i, node := range l.Nodes {
 		l.byNode[node] = &l.queues[i]
 	}
+	for _, partition := range slices.Sorted(maps.Keys(l.Listed)) {
+		q := &l.queues[l.Listed[partition]-1]
+		q.partitions = append(q.partitions, uint32(partition))
+	}
 	for partition, value := range l.Column {
 		if value > 0 {
 			q := &l.queues[value-1]
@@ -47,8 +58,12 @@ func (l *Locality) build() {
 
 // preferred returns the candidate that a partition prefers, or nil.
 func (l *Locality) preferred(partition int) *candidate {
-	if partition >= len(l.Column) || l.Column[partition] == 0 {
+	value := l.Listed[partition]
+	if partition < len(l.Column) {
+		value = l.Column[partition]
+	}
+	if value == 0 {
 		return nil
 	}
-	return l.queues[l.Column[partition]-1].candidate
+	return l.queues[value-1].candidate
 }

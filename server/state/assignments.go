@@ -26,11 +26,11 @@ func (r *Run) Need(nowMs int64) Need {
 		n.Merge, n.NextMs = r.Merge.need(nowMs)
 	case r.Status == sheaf.RunReducing:
 		n.Reduce, n.NextMs = r.Reduce.need(nowMs)
-	case r.Status.Terminal() || r.Stopping() || r.Reuse.Pending || r.WaitsForFiles() || r.WaitsForRows():
+	case r.Status.Terminal() || r.Stopping() || r.Reuse.Pending || r.WaitsForFiles() || r.WaitsForRows() || r.Stage.AwaitsSplit:
 	case r.Partitions == nil:
 		n.Split, n.NextMs = r.Split.need(nowMs)
 	default:
-		n.Ready, n.NextMs = r.Partitions.Waiting(nowMs)
+		n.Ready, n.NextMs = r.Partitions.CountReady(nowMs)
 	}
 	return n
 }
@@ -197,7 +197,7 @@ func (r *RunTxn) NeedsMerge() bool {
 		return r.HasOutputs()
 	}
 	c := r.Counts()
-	return !r.Result.Published && r.Stop == StopNone && c.Failed+c.Cancelled <= r.Job.Failure.Tolerate.Of(c.Total)
+	return !r.Result.Published && r.Stop == StopNone && !r.FailsWith(c)
 }
 
 // HasOutputs reports whether there are committed outputs to merge.

@@ -151,8 +151,7 @@ func (p Protection) IsHolderDown(r *Run) bool {
 
 // WouldSucceed reports whether a run whose partitions have ended succeeds once it is merged.
 func (r *Run) WouldSucceed() bool {
-	c := r.Counts()
-	return r.Stop == StopNone && r.Reduce.Error == "" && c.Failed+c.Cancelled <= r.Job.Failure.Tolerate.Of(c.Total)
+	return r.Stop == StopNone && r.Reduce.Error == "" && !r.FailsWith(r.Counts())
 }
 
 // OnlyCopies returns how many outputs and results have a holder on a node that is down, and none on a node that is up.

@@ -124,13 +124,7 @@ func (o *Origins) Lookup(r *Run, i int) (Origin, bool) {
 	case sheaf.PartitionSucceeded:
 		return Origin{r, i, row}, true
 	case sheaf.PartitionReused:
-		t, producer := o.findRange(r, i)
-		if producer == nil || producer.Partitions == nil {
-			return Origin{}, false
-		}
-		m := Origin{Run: producer, Partition: int(t.ProducerFirst) + i - int(t.First)}
-		m.Row = producer.Partitions.Row(m.Partition)
-		return m, m.Row.State == sheaf.PartitionSucceeded
+		return o.Candidate(r, i)
 	}
 	return Origin{}, false
 }

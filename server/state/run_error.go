@@ -11,8 +11,13 @@ import (
 // FailureSummary returns the error of a run whose partitions failed: their number, and the most common cause. With quote,
 // it ends with the line that a task printed about that cause.
 func (r *Run) FailureSummary(c sheaf.PartitionCounts, quote bool) string {
+	if r.Stage.Error != "" && c.Failed == 0 {
+		return r.Stage.Error
+	}
 	summary := fmt.Sprintf("%d of %d partitions failed", c.Failed, c.Total)
-	if c.Cancelled > 0 && r.Stop == StopNone {
+	if c.Skipped > 0 {
+		summary += fmt.Sprintf(" and %d were skipped", c.Skipped)
+	} else if c.Cancelled > 0 && r.Stop == StopNone {
 		summary += fmt.Sprintf(" and %d stayed cancelled", c.Cancelled)
 	}
 	if n := r.Job.Failure.Tolerate.Of(c.Total); n > 0 {
@@ -64,7 +69,7 @@ func (r *Run) PlainError(c sheaf.PartitionCounts) string {
 	switch stop := r.Stop; {
 	case stop == StopAfterRun:
 		return "a run that it comes after did not succeed"
-	case stop == StopAfter || stop == StopExit || stop == StopNone && c.Failed+c.Cancelled > r.Job.Failure.Tolerate.Of(c.Total):
+	case stop == StopAfter || stop == StopExit || stop == StopNone && r.FailsWith(c):
 		return r.FailureSummary(c, false)
 	case stop == StopNone && r.Reduce.Error != "":
 		summary := fmt.Sprintf("reduce %q failed", r.Job.Reduce.Name)

@@ -83,7 +83,8 @@ func (r *RunTxn) Counts() sheaf.PartitionCounts {
 func (r *Run) counts(n int, c table.Counts) sheaf.PartitionCounts {
 	p := sheaf.PartitionCounts{
 		Total:     n,
-		Pending:   c[sheaf.PartitionPending],
+		Pending:   c[sheaf.PartitionPending] + c[table.Waiting],
+		Waiting:   c[table.Waiting],
 		Assigned:  c[sheaf.PartitionAssigned],
 		Running:   c[sheaf.PartitionRunning],
 		Succeeded: c[sheaf.PartitionSucceeded],
@@ -93,7 +94,9 @@ func (r *Run) counts(n int, c table.Counts) sheaf.PartitionCounts {
 	}
 	if r.Stopping() {
 		p.Cancelled += p.Pending + p.Assigned
-		p.Pending, p.Assigned = 0, 0
+		p.Pending, p.Assigned, p.Waiting = 0, 0, 0
+	} else if r.IsDownstream() {
+		p.Skipped = p.Cancelled
 	}
 	return p
 }
@@ -101,6 +104,9 @@ func (r *Run) counts(n int, c table.Counts) sheaf.PartitionCounts {
 // Row returns the current row of partition i. It reads as cancelled if the run was stopped before it ended.
 func (r *Run) Row(i int) table.Row {
 	row := r.Partitions.Row(i)
+	if row.State == table.Waiting {
+		row.State = sheaf.PartitionPending
+	}
 	if r.Stopping() && !row.State.Terminal() {
 		if row.State == sheaf.PartitionPending {
 			row.StartedMs = 0
@@ -119,12 +125,15 @@ func (r *Run) RangesFrom(state sheaf.PartitionState, from, limit int) sheaf.Rang
 		return nil
 	}
 	set := table.Set(state)
+	if state == sheaf.PartitionPending {
+		set |= table.Set(table.Waiting)
+	}
 	if r.Stopping() {
 		switch state {
 		case sheaf.PartitionPending, sheaf.PartitionAssigned:
 			return nil
 		case sheaf.PartitionCancelled:
-			set = table.Set(state, sheaf.PartitionPending, sheaf.PartitionAssigned)
+			set = table.Set(state, sheaf.PartitionPending, sheaf.PartitionAssigned, table.Waiting)
 		}
 	}
 	return r.Partitions.Ranges(set, from, limit)
@@ -319,6 +328,10 @@ func (s *Snapshot) Partition(r *Run, i int) sheaf.Partition {
 		p.Output = row.Output.String()
 	}
 	switch {
+	case row.State == sheaf.PartitionPending && r.Partitions.State(i) == table.Waiting:
+		p.Reason = "waits for the same partition upstream"
+	case row.State == sheaf.PartitionCancelled && r.IsDownstream() && !r.Stopping():
+		p.Reason = "skipped: the same partition has not succeeded upstream"
 	case row.State == sheaf.PartitionPending && row.StartedMs > 0:
 		p.Reason = "waits until " + msTime(row.StartedMs).UTC().Format(time.RFC3339) + " to be tried again"
 	case row.State != sheaf.PartitionPending && row.StartedMs > 0:

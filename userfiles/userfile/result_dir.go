@@ -57,7 +57,7 @@ func CheckJobResult(job *sheaf.Job, dir string, flat, local, isLeftOut bool) err
 
 // inputRule returns the rule that selects a job's input files, or nil if every task sees all of them.
 func inputRule(job *sheaf.Job) *shard.Rule {
-	if job.Split == nil || job.Split.Columns() != nil || job.Split.Rows != nil {
+	if job.Split == nil || job.Split.HasRows() {
 		return nil
 	}
 	rule, _ := shard.Compile(job) // the submission reports errors

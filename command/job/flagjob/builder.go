@@ -160,11 +160,7 @@ func (b *Builder) WarnFlags(c *cobra.Command, job *sheaf.Job) {
 		b.warnOverridden("output", f.outputs, func(s string) string { return s[:max(0, strings.Index(s, ":"))] })
 		b.warnOverridden("input", f.inputs, func(s string) string { return path.Clean(s[strings.LastIndex(s, ":/")+1:]) })
 	}
-	if b.Local {
-		ignored.OnTarget.With("-local").Warn(b.UI, c.Flags(), "upload")
-	} else if !hasLocalFiles(job) {
-		ignored.NoLocalFiles.Warn(b.UI, c.Flags())
-	}
+	b.WarnNoUpload(c, job)
 	if f.batchSize == 0 {
 		ignored.ZeroValue.Warn(b.UI, c.Flags(), "batch-size")
 	}

@@ -106,6 +106,7 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 		}
 	}
 	for _, job := range jobs {
+		jobspec.Inherit(job, jobs)
 		err := b.readJobFiles(ctx, job, src, opts)
 		if err != nil && len(jobs) > 1 {
 			err = exit.Errorf(exit.Code(err), "job %q: %s", job.Name, phrase.WithHint(err))

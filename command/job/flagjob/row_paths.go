@@ -24,7 +24,7 @@ func (b *Builder) WarnRowPaths(j *sheaf.Job) {
 
 // findRelativePath returns a value in the first rows of a job that names a file in dir, which does not travel with the job.
 func findRelativePath(j *sheaf.Job, dir string) string {
-	if j.Split == nil || j.Split.Rows == nil || j.Task.Config[sheaf.WorkDirArgument] != nil || j.Task.Workspace != nil {
+	if j.Split == nil || j.Split.Rows == nil || j.HasSamples() || j.Task.Config[sheaf.WorkDirArgument] != nil || j.Task.Workspace != nil {
 		return ""
 	}
 	known := jobfiles.LinkNames(j, &j.Task)

@@ -107,7 +107,7 @@ func checkOmitted(job *sheaf.Job, t *rows.Table) error {
 	if t == nil {
 		return nil
 	}
-	return t.CheckTask(&job.Task)
+	return t.CheckJob(job)
 }
 
 // readTable reads a table. name is the file as the user wrote it, and path its location.

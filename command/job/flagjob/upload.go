@@ -5,8 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -39,4 +42,13 @@ func (b *Builder) ApplyUpload(job *sheaf.Job) error {
 func hasLocalFiles(job *sheaf.Job) bool {
 	hasUpload := slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return in.Upload })
 	return hasUpload || len(upload.LocalPrograms(job)) > 0 || len(job.Task.Files) > 0
+}
+
+// WarnNoUpload warns if -upload has no effect on the jobs.
+func (b *Builder) WarnNoUpload(c *cobra.Command, jobs ...*sheaf.Job) {
+	if b.Local {
+		ignored.OnTarget.With("-local").Warn(b.UI, c.Flags(), "upload")
+	} else if !slices.ContainsFunc(jobs, hasLocalFiles) {
+		ignored.NoLocalFiles.Warn(b.UI, c.Flags())
+	}
 }

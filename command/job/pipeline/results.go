@@ -79,14 +79,17 @@ func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string, isLeftOut bool) erro
 	return nil
 }
 
-func hasResults(job *sheaf.Job) bool { return len(job.Results()) > 0 }
+// hasResults reports whether -o gets a directory for a job.
+func hasResults(job *sheaf.Job) bool { return len(outputNames(job)) > 0 }
 
 // hasOldResults reports whether an earlier run has written its outputs to dir.
 func hasOldResults(dir string) bool { return userfile.FilesUnder(dir, dir) != nil }
 
 func outputNames(job *sheaf.Job) (names []string) {
 	for _, out := range job.Results() {
-		names = append(names, out.Name)
+		if !out.Intermediate {
+			names = append(names, out.Name)
+		}
 	}
 	return names
 }
@@ -119,15 +122,15 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 	return exit.WithOutcome(errors.Join(err, printErr), outcome)
 }
 
-// WriteOutputs writes the outputs of each successful run to the subdirectory of dir, or of the bucket, that is named after its job.
+// WriteOutputs writes the outputs of the runs to the subdirectory of dir, or of the bucket, that is named after its job.
 func (p *Pipeline) WriteOutputs(ctx context.Context, d *download.Downloader, runs []sheaf.RunSummary, dir string) (err error) {
 	if dir == "" && p.Bucket == nil {
 		return nil
 	}
 	for i, s := range runs {
 		job := p.Jobs[i]
-		if s.Status == sheaf.RunSucceeded && hasResults(job) {
-			opts := download.Options{BareOutputs: outputNames(job), Quiet: p.IsOwned}
+		if p.isWritten(job, s) && hasResults(job) {
+			opts := download.Options{BareOutputs: outputNames(job), OmitsIntermediate: true, Quiet: p.IsOwned}
 			if p.Bucket != nil {
 				opts.Bucket = p.Bucket.Sub(job.Name)
 			}
@@ -135,6 +138,13 @@ func (p *Pipeline) WriteOutputs(ctx context.Context, d *download.Downloader, run
 		}
 	}
 	return err
+}
+
+// isWritten reports whether -o gets the outputs of a run. A directory also gets the good samples of a stage that has failed.
+func (p *Pipeline) isWritten(job *sheaf.Job, s sheaf.RunSummary) bool {
+	follows := func(j *sheaf.Job) bool { return slices.Contains(jobspec.Upstream(j, p.Jobs), job) }
+	isStage := job.HasSamples() || slices.ContainsFunc(p.Jobs, follows)
+	return s.Status == sheaf.RunSucceeded || s.Status == sheaf.RunFailed && s.ResultSHA != "" && isStage && p.Bucket == nil
 }
 
 // printProblems prints only what went wrong, for -q, -json and templates.
@@ -157,7 +167,7 @@ func (p *Pipeline) printOutcomes(ctx context.Context, conn *connection.Settings,
 		}
 		needs := jobspec.Dependencies(job)
 		cause := slices.IndexFunc(failed, func(name string) bool { return slices.Contains(needs, name) })
-		if cause >= 0 {
+		if c := s.Partitions; cause >= 0 && (!job.IsDownstream() || c.Succeeded+c.Reused+c.Failed == 0) {
 			fmt.Fprintf(p.UI.Stderr, "%s did not run: it needs %s\n", job.Name, failed[cause])
 		} else {
 			progress.PrintOutcomeWithReason(p.UI, p.UI.Stderr, s, runArgs, p.ExplainRerun(ctx, job, s))
@@ -207,7 +217,7 @@ func (p *Pipeline) warnLeftFiles(runs []sheaf.RunSummary) {
 // explainFailure adds what the outcome of a failed run does not show: that dir still has the outputs of an earlier run.
 func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string) {
 	old := filepath.Join(dir, job.Name)
-	if s.Status != sheaf.RunSucceeded && dir != "" && hasOldResults(old) {
+	if !p.isWritten(job, s) && dir != "" && hasOldResults(old) {
 		p.UI.Warnf("%s is out of date: it has the outputs of an earlier run", old)
 	}
 }

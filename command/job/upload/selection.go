@@ -29,7 +29,16 @@ type Screen struct {
 // reader is a job that reads a directory as an input.
 type reader struct {
 	mount string
-	rule  *shard.Rule // nil if it reads all files
+	rule  selector // nil if it reads all files
+}
+
+// selector says which paths of its tree a job reads: a [shard.Rule], or a [shard.Named].
+type selector interface {
+	Reads(file string) bool
+	Descend(dir string) bool
+	Encloses(dir string) bool
+	TakesAnyway(link, target string) bool
+	SkipsAsHidden(path string, isDir bool) bool
 }
 
 // startReference matches what only a start fills in.
@@ -41,19 +50,49 @@ func findReaders(jobs []*sheaf.Job) map[string][]reader {
 	for _, job := range jobs {
 		rule := widestRule(job)
 		for _, in := range job.Inputs {
-			if in.Upload && in.Broadcast {
-				readers[in.Source] = append(readers[in.Source], reader{})
-			} else if in.Upload {
-				readers[in.Source] = append(readers[in.Source], reader{in.Mount, rule})
+			r := reader{mount: in.Mount}
+			switch {
+			case !in.Upload:
+				continue
+			case len(in.FileList()) > 0:
+				r.rule = namedFiles(in, jobspec.FirstStage(job, jobs).Split)
+			case rule != nil && !in.Broadcast:
+				r.rule = rule
 			}
+			readers[in.Source] = append(readers[in.Source], r)
 		}
 	}
 	return readers
 }
 
+// namedFiles selects what the rows of a split name in an input. It returns nil if only the nodes will know the rows.
+func namedFiles(in sheaf.Input, s *sheaf.Split) selector {
+	named, columns := shard.NewNamed(nil), s.Columns()
+	add := func(row []string) error {
+		paths, _ := in.RowFiles(columns, row) // the split reports the error, with its row
+		for _, p := range paths {
+			named.Name(in.Mount + "/" + p)
+		}
+		return nil
+	}
+	switch {
+	case s == nil:
+	case s.Rows != nil:
+		for row := range s.Rows.All() {
+			_ = add(row)
+		}
+		return named
+	case len(s.Sweep) > 0:
+		if sweep, err := shard.NewSweep(s.Sweep); err == nil && sweep.Each(add) == nil {
+			return named
+		}
+	}
+	return nil
+}
+
 // widestRule returns a rule that selects what any run of a job does, or nil for all files.
 func widestRule(job *sheaf.Job) *shard.Rule {
-	if job.Split == nil || job.Split.Columns() != nil || job.Split.Rows != nil || startReference.MatchString(job.Split.BasePath) {
+	if job.Split == nil || job.Split.HasRows() || startReference.MatchString(job.Split.BasePath) {
 		return nil
 	}
 	widen := func(glob string) string {
@@ -110,14 +149,14 @@ type selection struct {
 }
 
 // any reports whether a reader reads all files, or its rule accepts a path.
-func (s *selection) any(name string, accepts func(rule *shard.Rule, treePath string) bool) bool {
+func (s *selection) any(name string, accepts func(rule selector, treePath string) bool) bool {
 	return len(s.readers) == 0 || slices.ContainsFunc(s.readers, func(r reader) bool {
 		return r.rule == nil || accepts(r.rule, path.Join(r.mount, name))
 	})
 }
 
 // hasFile reports whether the upload has a file.
-func (s *selection) hasFile(name string) bool { return s.any(name, (*shard.Rule).Reads) }
+func (s *selection) hasFile(name string) bool { return s.any(name, selector.Reads) }
 
 // choose returns the name under which an entry of the directory dir is sent: with a slash for a directory, or "" if it is not sent.
 func (s *selection) choose(dir string, e fs.DirEntry) string {
@@ -132,11 +171,11 @@ func (s *selection) choose(dir string, e fs.DirEntry) string {
 	}
 	switch {
 	case isDir && jobfiles.IsAnyOf(local, s.ResultDirs):
-	case isDir && s.any(name, (*shard.Rule).Descend):
+	case isDir && s.any(name, selector.Descend):
 		return e.Name() + "/"
-	case !isDir && (s.hasFile(name) || mayBeDir && s.any(name, (*shard.Rule).Descend)):
+	case !isDir && (s.hasFile(name) || mayBeDir && s.any(name, selector.Descend)):
 		return e.Name()
-	case s.any(name, func(r *shard.Rule, treePath string) bool { return r.SkipsAsHidden(treePath, isDir) }):
+	case s.any(name, func(r selector, treePath string) bool { return r.SkipsAsHidden(treePath, isDir) }):
 		s.hidden.Add(name)
 		s.hasHidden = true
 	}

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
@@ -235,7 +234,7 @@ func (o *origin) walk(name, skip string, visit func(*origin, string) error) erro
 		return &changedError{local}
 	case err != nil:
 		return readError(local, err)
-	case len(names) == 0 && name != "" && (o.selection == nil || o.selection.any(strings.TrimSuffix(name, "/"), (*shard.Rule).Encloses)):
+	case len(names) == 0 && name != "" && (o.selection == nil || o.selection.any(strings.TrimSuffix(name, "/"), selector.Encloses)):
 		return visit(o, name)
 	}
 	for _, child := range names {

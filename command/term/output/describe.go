@@ -61,8 +61,9 @@ func PartitionCounts(p sheaf.PartitionCounts) string {
 
 // StateCounts formats the count of each state that has partitions.
 func StateCounts(p sheaf.PartitionCounts) (counts []string) {
-	states := []string{"pending", "assigned", "running", "succeeded", "reused", "failed", "cancelled"}
-	for i, n := range []int{p.Pending, p.Assigned, p.Running, p.Succeeded, p.Reused, p.Failed, p.Cancelled} {
+	states := []string{"pending", "assigned", "running", "succeeded", "reused", "failed", "cancelled", "skipped", "waiting"}
+	for i, n := range []int{p.Pending - p.Waiting, p.Assigned, p.Running, p.Succeeded, p.Reused, p.Failed,
+		p.Cancelled - p.Skipped, p.Skipped, p.Waiting} {
 		if n > 0 {
 			counts = append(counts, phrase.Comma(n)+" "+states[i])
 		}

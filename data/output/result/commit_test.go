@@ -26,8 +26,7 @@ import (
 // constantTable is a table of outcomes with fixed content.
 type constantTable string
 
-func (c constantTable) Begin(w io.Writer) error { _, err := io.WriteString(w, string(c)); return err }
-func (constantTable) End() error                { return nil }
+func (c constantTable) write(w io.Writer) error { _, err := io.WriteString(w, string(c)); return err }
 
 // modelRun is a run, with the files that its result must have.
 type modelRun struct {
@@ -96,7 +95,7 @@ func (r *modelRun) source() Source {
 		src.Flat = func(string) bool { return false }
 	}
 	if r.layout.Table {
-		src.Table = constantTable(r.want[outcomesName])
+		src.Table = constantTable(r.want[outcomesName]).write
 	}
 	return src
 }

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -20,18 +21,23 @@ type header struct {
 	Incomplete    bool        `json:"incomplete,omitempty"` // see [Source], like the next one
 	NoneSucceeded bool        `json:"none_succeeded,omitempty"`
 	BareOutputs   []string    `json:"bare_outputs,omitempty"`
+	BareTable     bool        `json:"bare_table,omitempty"` // results.csv is beside them
 }
 
 // topLevel returns the names that the result may have in its directory, except for its list.
 func (h *header) topLevel() []string {
-	if h.BareOutputs != nil {
+	if h.BareTable {
+		return append(slices.Clip(h.BareOutputs), outcomesName)
+	} else if h.BareOutputs != nil {
 		return h.BareOutputs
 	}
 	return topLevel
 }
 
 // holdsOutputs reports whether a name of topLevel is a directory with files of outputs.
-func (h *header) holdsOutputs(name string) bool { return h.BareOutputs != nil || name == outputsDir }
+func (h *header) holdsOutputs(name string) bool {
+	return slices.Contains(h.BareOutputs, name) || h.BareOutputs == nil && name == outputsDir
+}
 
 const (
 	// filesKey ends the first line of manifest.json.

@@ -7,6 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"slices"
+
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -132,7 +134,7 @@ func (w *writer) addToList(j *download) error {
 // eachLine reads the merged manifest.
 func (w *writer) eachLine(fn func(*output.Line) error) error {
 	return output.Lines(w.spool, w.spoolSize, func(l *output.Line) error {
-		if err := checkFile(l); err != nil {
+		if err := checkFile(l); err != nil || slices.Contains(w.src.Omitted, l.Output) {
 			return err
 		}
 		return fn(l)

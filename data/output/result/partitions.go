@@ -23,7 +23,7 @@ var reduceLogs = [2]string{"reduce.stdout", "reduce.stderr"}
 // tableName is the file about all partitions that replaces a directory for each.
 const tableName = "partitions.jsonl"
 
-// outcomesName is the file that a [Table] writes.
+// outcomesName is the file that [Source.Table] writes.
 const outcomesName = "results.csv"
 
 // row describes a partition in that file. Its logs are ranges of the combined ones.
@@ -42,7 +42,7 @@ type row struct {
 // writePartitions writes each partition's logs and exit code, and the combined logs.
 func (w *writer) writePartitions(ctx context.Context) (err error) {
 	if w.src.Partitions == nil {
-		return nil
+		return w.writeOutcomes()
 	}
 	var combined [2]*sink
 	for i, name := range streams {
@@ -65,16 +65,6 @@ func (w *writer) writePartitions(ctx context.Context) (err error) {
 	}
 	if err != nil {
 		return err
-	}
-	var outcomes *sink
-	if w.src.Table != nil {
-		if outcomes, err = newSink(w.root, outcomesName, 0); err != nil {
-			return err
-		}
-		defer outcomes.f.Close()
-		if err := w.src.Table.Begin(outcomes); err != nil {
-			return err
-		}
 	}
 	last := -1
 	buf := make([]byte, 64<<10)
@@ -105,15 +95,25 @@ func (w *writer) writePartitions(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if outcomes != nil {
-		if err := cmp.Or(w.src.Table.End(), w.closeAndList(outcomes, outcomesName, 0)); err != nil {
-			return err
-		}
+	if err := w.writeOutcomes(); err != nil {
+		return err
 	}
 	if table != nil {
 		return w.closeAndList(table, tableName, 0)
 	}
 	return nil
+}
+
+func (w *writer) writeOutcomes() error {
+	if w.src.Table == nil {
+		return nil
+	}
+	outcomes, err := newSink(w.root, outcomesName, 0)
+	if err != nil {
+		return err
+	}
+	defer outcomes.f.Close()
+	return cmp.Or(w.src.Table(outcomes), w.closeAndList(outcomes, outcomesName, 0))
 }
 
 // writeReduceLogs writes the logs of the reduce.

@@ -7,10 +7,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"io"
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/symlink"
@@ -54,7 +55,7 @@ func notFoundError(rel string) error {
 }
 
 // entry returns the listing entry of v and the file that holds its content: for a link, the target.
-func (idx *index) entry(f *os.File, meta *sheaf.File) (*sheaf.File, sheaf.Entry, error) {
+func (idx *index) entry(f io.ReaderAt, meta *sheaf.File) (*sheaf.File, sheaf.Entry, error) {
 	e := sheaf.Entry{Path: meta.Path, Kind: sheaf.EntryFile}
 	if meta.Link != "" {
 		target, err := symlink.Resolve(meta.Path, func(p string) (string, error) {
@@ -169,7 +170,7 @@ type listing struct {
 // maxScopeCache is the maximum number of entries in listing.scopeCache.
 const maxScopeCache = 4096
 
-func (l *listing) file(f *os.File, meta *sheaf.File) error {
+func (l *listing) file(f io.ReaderAt, meta *sheaf.File) error {
 	var dirs []string // those between the previous file and this one
 	for ; l.nextLateDir < len(l.index.lateDirs) && l.index.lateDirs[l.nextLateDir] < meta.Path; l.nextLateDir++ {
 		dirs = append(dirs, l.index.lateDirs[l.nextLateDir])

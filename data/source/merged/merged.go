@@ -17,6 +17,8 @@ import (
 	"strings"
 	"sync"
 
+	"math"
+
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -42,6 +44,9 @@ type Config struct {
 	// After an error it is called again.
 	Manifest func(ctx context.Context) (path string, release func(), err error)
 
+	// Lines, if set, replaces Manifest for one that fits in memory.
+	Lines func(ctx context.Context) ([]byte, error)
+
 	Open        OpenFunc
 	FetchShared FetchSharedFunc // may be nil
 
@@ -61,8 +66,8 @@ type Source struct {
 	cfg Config
 
 	mu      sync.Mutex
-	file    *os.File // the manifest; nil until first used
-	release func()
+	file    io.ReaderAt // the manifest; nil until first used
+	release func() error
 	index   index
 }
 
@@ -88,28 +93,39 @@ type block struct {
 func New(cfg Config) *Source { return &Source{cfg: cfg} }
 
 // open opens and indexes the manifest on the first call.
-func (s *Source) open(ctx context.Context) (*os.File, *index, error) {
+func (s *Source) open(ctx context.Context) (io.ReaderAt, *index, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.file != nil {
 		return s.file, &s.index, nil
 	}
-	path, release, err := s.cfg.Manifest(ctx)
+	f, release, err := s.openManifest(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	f, err := os.Open(path)
-	if err == nil {
-		if s.index, err = buildIndex(ctx, f, s.cfg.Output); err != nil {
-			_ = f.Close()
-		}
-	}
-	if err != nil {
-		release()
+	if s.index, err = buildIndex(ctx, f, s.cfg.Output); err != nil {
+		_ = release() // only read
 		return nil, nil, fmt.Errorf("read the merged manifest: %w", err)
 	}
 	s.file, s.release, s.index.linkTargets = f, release, s.cfg.LinkTargets
 	return s.file, &s.index, nil
+}
+
+func (s *Source) openManifest(ctx context.Context) (f io.ReaderAt, release func() error, err error) {
+	if s.cfg.Lines != nil {
+		lines, err := s.cfg.Lines(ctx)
+		return bytes.NewReader(lines), func() error { return nil }, err
+	}
+	path, drop, err := s.cfg.Manifest(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		drop()
+		return nil, nil, fmt.Errorf("read the merged manifest: %w", err)
+	}
+	return file, func() error { defer drop(); return file.Close() }, nil
 }
 
 // pathFields has the fields of a line that the index needs.
@@ -119,14 +135,16 @@ type pathFields struct {
 }
 
 // buildIndex indexes a manifest, which is sorted by output, then path.
-func buildIndex(ctx context.Context, f *os.File, output string) (index, error) {
+func buildIndex(ctx context.Context, f io.ReaderAt, output string) (index, error) {
 	var idx index
 	head, err := json.Marshal(output)
 	if err != nil {
 		return idx, err
 	}
 	head = append(append([]byte(`{"output":`), head...), ',')
-	lines := newLineScanner(f, new(lineBuffer))
+	buffer := lineBuffers.Get().(*lineBuffer)
+	defer lineBuffers.Put(buffer)
+	lines := newLineScanner(io.NewSectionReader(f, 0, math.MaxInt64), buffer)
 	last, n, offset := "", 0, int64(0)
 	for lines.Scan() {
 		line := lines.Bytes()
@@ -181,7 +199,7 @@ type lineBuffer = [16 << 10]byte
 var lineBuffers = sync.Pool{New: func() any { return new(lineBuffer) }}
 
 // scanFrom passes files to next, starting at path or the first file after it, until next returns false.
-func (idx *index) scanFrom(f *os.File, path string, next func(*sheaf.File) (more bool, err error)) error {
+func (idx *index) scanFrom(f io.ReaderAt, path string, next func(*sheaf.File) (more bool, err error)) error {
 	i, found := slices.BinarySearchFunc(idx.blocks, path, func(b block, p string) int { return strings.Compare(b.path, p) })
 	if !found && i > 0 {
 		i--
@@ -220,7 +238,7 @@ func plainPath(line []byte) (path []byte, ok bool) {
 }
 
 // find returns the file at a path, or nil.
-func (idx *index) find(f *os.File, path string) (found *sheaf.File, err error) {
+func (idx *index) find(f io.ReaderAt, path string) (found *sheaf.File, err error) {
 	err = idx.scanFrom(f, path, func(meta *sheaf.File) (bool, error) {
 		if meta.Path == path {
 			found = meta
@@ -231,7 +249,7 @@ func (idx *index) find(f *os.File, path string) (found *sheaf.File, err error) {
 }
 
 // isDir reports whether files are under a path.
-func (idx *index) isDir(f *os.File, path string) (found bool, err error) {
+func (idx *index) isDir(f io.ReaderAt, path string) (found bool, err error) {
 	err = idx.scanFrom(f, path+"/", func(meta *sheaf.File) (bool, error) {
 		found = strings.HasPrefix(meta.Path, path+"/")
 		return false, nil
@@ -246,8 +264,6 @@ func (s *Source) Close() error {
 	if s.file == nil {
 		return nil
 	}
-	err := s.file.Close()
-	s.release()
 	s.file = nil
-	return err
+	return s.release()
 }

@@ -19,6 +19,9 @@ func (r *Results) Slice(lo, hi int) *Results {
 		ExitCode: r.ExitCode[lo:hi], StartedMs: r.StartedMs[lo:hi], DurationMs: r.DurationMs[lo:hi],
 		CpuMs: r.CpuMs[lo:hi], PeakMemoryKib: r.PeakMemoryKib[lo:hi], Digest: r.Digest[32*lo : 32*hi],
 	}
+	if len(r.Content) > 0 {
+		p.Content = r.Content[lo:hi]
+	}
 	for _, t := range r.Text {
 		if int(t.Item) >= lo && int(t.Item) < hi {
 			p.Text = append(p.Text, &Text{Item: t.Item - uint32(lo), Message: t.Message, Stderr: t.Stderr})
@@ -45,7 +48,8 @@ func (e *Executions) Contains(partition, attempt uint32) bool {
 func (r *Results) Check() error {
 	n := len(r.Partition)
 	if len(r.Attempt) != n || len(r.Outcome) != n || len(r.Failure) != n || len(r.ExitCode) != n ||
-		len(r.StartedMs) != n || len(r.DurationMs) != n || len(r.CpuMs) != n || len(r.PeakMemoryKib) != n || len(r.Digest) != 32*n {
+		len(r.StartedMs) != n || len(r.DurationMs) != n || len(r.CpuMs) != n || len(r.PeakMemoryKib) != n || len(r.Digest) != 32*n ||
+		len(r.Content) != n && len(r.Content) != 0 {
 		return sheaf.Invalid.Errorf("results of run %s: the columns differ in length", r.Run)
 	}
 	for i, o := range r.Outcome {

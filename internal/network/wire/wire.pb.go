@@ -300,8 +300,10 @@ type Results struct {
 	Digest        []byte                 `protobuf:"bytes,15,opt,name=digest,proto3" json:"digest,omitempty"` // 32 bytes each: sha256 of the output's manifest; for a failure or stop, of its checkpoint's, or zeros
 	Text          []*Text                `protobuf:"bytes,16,rep,name=text,proto3" json:"text,omitempty"`     // messages of failed executions
 	// Level 7. Not empty: this transient client ran the executions, and node holds their outputs and logs durably.
-	Executor      string    `protobuf:"bytes,17,opt,name=executor,proto3" json:"executor,omitempty"`
-	Restarts      *Restarts `protobuf:"bytes,18,opt,name=restarts,proto3" json:"restarts,omitempty"` // level 8; only from a region
+	Executor string    `protobuf:"bytes,17,opt,name=executor,proto3" json:"executor,omitempty"`
+	Restarts *Restarts `protobuf:"bytes,18,opt,name=restarts,proto3" json:"restarts,omitempty"` // level 8; only from a region
+	// Level 24. Empty, or for each item a digest of its files without their times; 0 if that is not known.
+	Content       []uint64 `protobuf:"fixed64,19,rep,packed,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -458,6 +460,13 @@ func (x *Results) GetExecutor() string {
 func (x *Results) GetRestarts() *Restarts {
 	if x != nil {
 		return x.Restarts
+	}
+	return nil
+}
+
+func (x *Results) GetContent() []uint64 {
+	if x != nil {
+		return x.Content
 	}
 	return nil
 }
@@ -3271,6 +3280,8 @@ type RunSpec struct {
 	Paused         bool   `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`                                         // for a region: it must start nothing more of the run
 	Rerun          bool   `protobuf:"varint,16,opt,name=rerun,proto3" json:"rerun,omitempty"`                                           // it was submitted with -rerun, so workers of earlier runs must not serve it
 	HasMemoryQuota bool   `protobuf:"varint,17,opt,name=has_memory_quota,json=hasMemoryQuota,proto3" json:"has_memory_quota,omitempty"` // its namespace has one, so that the default memory stays a limit
+	FirstStage     string `protobuf:"bytes,18,opt,name=first_stage,json=firstStage,proto3" json:"first_stage,omitempty"`                // of a downstream run: the run whose split has made its partitions
+	Depth          uint32 `protobuf:"varint,19,opt,name=depth,proto3" json:"depth,omitempty"`                                           // and the number of stages before it
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3422,6 +3433,20 @@ func (x *RunSpec) GetHasMemoryQuota() bool {
 		return x.HasMemoryQuota
 	}
 	return false
+}
+
+func (x *RunSpec) GetFirstStage() string {
+	if x != nil {
+		return x.FirstStage
+	}
+	return ""
+}
+
+func (x *RunSpec) GetDepth() uint32 {
+	if x != nil {
+		return x.Depth
+	}
+	return 0
 }
 
 // RunEnd reports that a run has ended or was deleted, and whether to delete its outputs.
@@ -9890,7 +9915,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x04kind\x18\x03 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x14\n" +
 	"\x05first\x18\x04 \x03(\rR\x05first\x12\x14\n" +
 	"\x05count\x18\x05 \x03(\rR\x05count\x12\x18\n" +
-	"\aattempt\x18\x06 \x03(\rR\aattempt\"\xac\x04\n" +
+	"\aattempt\x18\x06 \x03(\rR\aattempt\"\xc6\x04\n" +
 	"\aResults\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -9914,7 +9939,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x06digest\x18\x0f \x01(\fR\x06digest\x12'\n" +
 	"\x04text\x18\x10 \x03(\v2\x13.sheaf.wire.v1.TextR\x04text\x12\x1a\n" +
 	"\bexecutor\x18\x11 \x01(\tR\bexecutor\x123\n" +
-	"\brestarts\x18\x12 \x01(\v2\x17.sheaf.wire.v1.RestartsR\brestarts\"\xc2\x01\n" +
+	"\brestarts\x18\x12 \x01(\v2\x17.sheaf.wire.v1.RestartsR\brestarts\x12\x18\n" +
+	"\acontent\x18\x13 \x03(\x06R\acontent\"\xc2\x01\n" +
 	"\bRestarts\x12\x1a\n" +
 	"\battempts\x18\x01 \x01(\x03R\battempts\x12\x18\n" +
 	"\astopped\x18\x02 \x01(\x03R\astopped\x12\x1f\n" +
@@ -10150,7 +10176,7 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12\x12\n" +
-	"\x04most\x18\x04 \x01(\rR\x04most\"\x85\x04\n" +
+	"\x04most\x18\x04 \x01(\rR\x04most\"\xbc\x04\n" +
 	"\aRunSpec\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -10173,7 +10199,10 @@ const file_wire_proto_rawDesc = "" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x16\n" +
 	"\x06paused\x18\x0f \x01(\bR\x06paused\x12\x14\n" +
 	"\x05rerun\x18\x10 \x01(\bR\x05rerun\x12(\n" +
-	"\x10has_memory_quota\x18\x11 \x01(\bR\x0ehasMemoryQuota\"\xd4\x01\n" +
+	"\x10has_memory_quota\x18\x11 \x01(\bR\x0ehasMemoryQuota\x12\x1f\n" +
+	"\vfirst_stage\x18\x12 \x01(\tR\n" +
+	"firstStage\x12\x14\n" +
+	"\x05depth\x18\x13 \x01(\rR\x05depth\"\xd4\x01\n" +
 	"\x06RunEnd\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12 \n" +

@@ -33,7 +33,10 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 		}
 	}
 	if len(r.WaitsFor) > 0 {
-		addf("it comes after runs that have not succeeded yet: %s", describeDependencies(snap, r))
+		addf("it comes after runs that have not succeeded yet: %s", describeRuns(snap, r.WaitsFor))
+	}
+	if c := r.Counts(); r.Stage.AwaitsEnd && len(r.WaitsFor) == 0 && c.Assigned == 0 && c.Pending == c.Waiting && !r.Split.Active {
+		addf("it waits for the runs upstream: %s", describeRuns(snap, r.Stage.Upstream))
 	}
 	firstPassing := len(waits) // from here on, the reasons pass by themselves
 	nowMs := e.Clock.NowMs()
@@ -155,17 +158,17 @@ func IsOnlyQueued(r *state.Run, waits []string) bool {
 		func(prefix string) bool { return strings.HasPrefix(waits[0], prefix) })
 }
 
-// describeDependencies lists the runs that r waits for, with their statuses.
-func describeDependencies(snap *state.Snapshot, r *state.Run) string {
+// describeRuns lists some runs with their statuses.
+func describeRuns(snap *state.Snapshot, ids []sheaf.RunID) string {
 	var names []string
-	for _, id := range r.WaitsFor[:min(len(r.WaitsFor), maxListed)] {
+	for _, id := range ids[:min(len(ids), maxListed)] {
 		status := "gone"
 		if dependency := snap.Run(id); dependency != nil {
 			status = string(dependency.Status)
 		}
 		names = append(names, fmt.Sprintf("%s (%s)", id, status))
 	}
-	if more := len(r.WaitsFor) - len(names); more > 0 {
+	if more := len(ids) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(names, ", ")

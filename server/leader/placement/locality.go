@@ -45,6 +45,10 @@ func (e *Evaluator) locality(r *state.Run) *scheduler.Locality {
 
 // listReady sets the partitions of a request: at most limit of the run's pending ones.
 func listReady(snap *state.Snapshot, r *state.Run, req *scheduler.Request, l *scheduler.Locality, pending, limit int, nowMs int64) {
+	if r.IsDownstream() {
+		listDownstream(snap, r, req, pending, limit, nowMs)
+		return
+	}
 	req.Ready = largestUnplaced(r, limit)
 	if l != nil {
 		req.Local = &scheduler.LocalRequest{
@@ -62,6 +66,27 @@ func listReady(snap *state.Snapshot, r *state.Run, req *scheduler.Request, l *sc
 		req.Ready = r.Ready(nowMs, 0, maxLocalReady).Union(readyAfterFailure(r, nowMs))
 	}
 	req.Retries = retries(snap, r, req.Ready)
+}
+
+// listDownstream is listReady for a downstream run. Each partition prefers the node that stores its first input.
+func listDownstream(snap *state.Snapshot, r *state.Run, req *scheduler.Request, pending, limit int, nowMs int64) {
+	req.Ready = r.Ready(nowMs, 0, min(limit, maxLocalReady))
+	req.Retries = retries(snap, r, req.Ready)
+	l, values, upstream := &scheduler.Locality{Listed: map[int]uint32{}}, map[uint32]uint32{}, snap.Upstream(r.Stage.Upstream)
+	for _, x := range req.Ready {
+		for p := x.First; p <= x.Last && upstream != nil; p++ {
+			m, ok := upstream.Origin(0, p)
+			if !ok {
+				continue
+			}
+			if values[m.Row.Node] == 0 {
+				l.Nodes = append(l.Nodes, nodeID(snap, m.Row.Node))
+				values[m.Row.Node] = uint32(len(l.Nodes))
+			}
+			l.Listed[p] = values[m.Row.Node]
+		}
+	}
+	req.Local = &scheduler.LocalRequest{Locality: l, Pending: pending, IsFresh: r.Partitions.IsFresh, OnlyListed: true}
 }
 
 // readyAfterFailure returns the partitions of a run's failure groups that may be placed again.

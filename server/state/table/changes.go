@@ -1,6 +1,10 @@
 package table
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
 
 // Stamp records the raft index of the edit on the pages that it writes.
 func (e *Edit) Stamp(index uint64) { e.owner.index = index }
@@ -29,6 +33,9 @@ func (t *Table) Pages() iter.Seq[PageInfo] {
 				if p.owner != nil {
 					s.Written = p.owner.index
 				}
+			}
+			if s.States.Has(Waiting) {
+				s.States = s.States&^Set(Waiting) | Set(sheaf.PartitionPending)
 			}
 			if !yield(s) {
 				return

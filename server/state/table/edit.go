@@ -11,9 +11,9 @@ import (
 type Edit struct {
 	t            Table
 	owner        *token
-	ownsGroups   bool                         // groups is our own copy
-	ownsNodes    bool                         // nodes is our own copy
-	uniformPages [sheaf.PartitionStates]*page // full uniform pages, shared wherever one is needed
+	ownsGroups   bool              // groups is our own copy
+	ownsNodes    bool              // nodes is our own copy
+	uniformPages [stateCount]*page // full uniform pages, shared wherever one is needed
 }
 
 // Edit starts a change of t. t itself does not change.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"slices"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -69,11 +71,11 @@ func (d *Decoder) Page(k int, b []byte) error {
 		return fmt.Errorf("page %d of %d does not belong here", k, t.pageCount())
 	}
 	n := t.pageLen(k)
-	if len(b) == 1 && b[0] < byte(sheaf.PartitionStates) && b[0] != byte(sheaf.PartitionPending) {
+	if len(b) == 1 && b[0] < byte(stateCount) && b[0] != byte(sheaf.PartitionPending) {
 		d.e.replace(k, sheaf.PartitionState(b[0]))
 		return nil
 	}
-	if len(b) != n*rowBytes && len(b) != n*colCopy {
+	if len(b)%n != 0 || !slices.Contains(rowLengths[:], len(b)/n) {
 		return fmt.Errorf("page %d has %d bytes, not %d", k, len(b), n*rowBytes)
 	}
 	g := d.e.writableGroup(k / groupSize)
@@ -82,7 +84,7 @@ func (d *Decoder) Page(k int, b []byte) error {
 	t.counts[sheaf.PartitionPending] -= n
 	for i := range n {
 		s := p.state(i)
-		if int(s) >= sheaf.PartitionStates {
+		if int(s) >= stateCount {
 			return fmt.Errorf("page %d has a partition in state %d", k, s)
 		}
 		p.counts[s]++

@@ -31,9 +31,14 @@ const (
 	colFailures   = 71
 	colLosses     = 72
 	colFailure    = 73
-	colCopy       = 74 // the last column; a page lacks it until it needs it
-	rowBytes      = 78
+	colCopy       = 74
+	colContent    = 78
+	colInput      = 86
+	rowBytes      = 94
 )
+
+// rowLengths are the possible sizes of a row. A page lacks its last columns until it needs them.
+var rowLengths = [...]int{colCopy, colContent, colInput, rowBytes}
 
 // colCopy has the number of the node in its low bits, and the [Runner] above them.
 const (
@@ -48,7 +53,7 @@ type page struct {
 	n       uint16
 	delayed uint16 // pending partitions with a NotBeforeMs
 	copied  uint16 // succeeded partitions with a Copy
-	counts  [sheaf.PartitionStates]uint16
+	counts  [stateCount]uint16
 	fill    sheaf.PartitionState
 	digest  atomic.Uint64 // of the encoded page; 0 until computed
 }
@@ -94,31 +99,52 @@ func (p *page) put32(col, i int, v uint32) {
 // holders reads the columns of the holders. The page has data.
 func (p *page) holders(i int) Holders {
 	h := Holders{Node: p.u32(colNode, i)}
-	if len(p.data) == int(p.n)*rowBytes {
+	if p.has(colCopy) {
 		v := p.u32(colCopy, i)
 		h.Copy, h.Runner = v&copyMask, Runner(v>>runnerShift)
 	}
 	return h
 }
 
-func (p *page) setHolders(i int, h Holders) {
-	p.put32(colNode, i, h.Node)
-	v, size := h.Copy|uint32(h.Runner)<<runnerShift, int(p.n)*rowBytes
-	if v != 0 && len(p.data) < size {
+// has reports whether the page has the column.
+func (p *page) has(col int) bool { return len(p.data) > col*int(p.n) }
+
+// needs reports whether a value has to be written to a column, which ends at end. It adds the column for a value other than 0.
+func (p *page) needs(col, end int, v uint64) bool {
+	if size := end * int(p.n); v != 0 && len(p.data) < size {
 		p.data = append(make([]byte, 0, size), p.data...)[:size]
 	}
-	if len(p.data) == size {
+	return p.has(col)
+}
+
+func (p *page) u64(col, i int) uint64 {
+	if !p.has(col) {
+		return 0
+	}
+	return binary.LittleEndian.Uint64(p.data[col*int(p.n)+8*i:])
+}
+
+func (p *page) put64(col, i int, v uint64) {
+	if p.needs(col, col+8, v) {
+		binary.LittleEndian.PutUint64(p.data[col*int(p.n)+8*i:], v)
+	}
+}
+
+func (p *page) setHolders(i int, h Holders) {
+	p.put32(colNode, i, h.Node)
+	if v := h.Copy | uint32(h.Runner)<<runnerShift; p.needs(colCopy, colContent, uint64(v)) {
 		p.put32(colCopy, i, v)
 	}
 }
 
-// encoded returns the data of a page that has some. It leaves out an empty last column, as the levels without it do.
+// encoded returns the data of a page that has some. It leaves out empty last columns, as the levels without them do.
 func (p *page) encoded() []byte {
-	short := int(p.n) * colCopy
-	if slices.ContainsFunc(p.data[short:], func(b byte) bool { return b != 0 }) {
-		return p.data
+	for _, length := range rowLengths {
+		if size := length * int(p.n); !slices.ContainsFunc(p.data[size:], func(b byte) bool { return b != 0 }) {
+			return p.data[:size]
+		}
 	}
-	return p.data[:short]
+	return p.data
 }
 
 func (p *page) started(i int) int64 {
@@ -153,6 +179,8 @@ func (p *page) row(i int) Row {
 		DurationMs: p.u32(colDuration, i),
 		CPUMs:      p.u32(colCPU, i),
 		PeakKiB:    p.u32(colPeak, i),
+		Content:    p.u64(colContent, i),
+		Input:      p.u64(colInput, i),
 	}
 	copy(r.Output[:], p.data[colOutput*n+32*i:])
 	return r
@@ -169,6 +197,8 @@ func (p *page) set(i int, r *Row) {
 	p.put32(colDuration, i, r.DurationMs)
 	p.put32(colCPU, i, r.CPUMs)
 	p.put32(colPeak, i, r.PeakKiB)
+	p.put64(colContent, i, r.Content)
+	p.put64(colInput, i, r.Input)
 	copy(p.data[colOutput*n+32*i:colOutput*n+32*i+32], r.Output[:])
 	binary.LittleEndian.PutUint16(p.data[colGeneration*n+2*i:], r.Generation)
 	p.data[colState*n+i] = byte(r.State)

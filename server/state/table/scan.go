@@ -62,9 +62,9 @@ func (t *Table) Ready(nowMs int64, from, limit int) sheaf.Ranges {
 	return r
 }
 
-// Waiting returns the number of pending partitions that may be placed at nowMs, and the time at which the next of the
+// CountReady returns the number of pending partitions that may be placed at nowMs, and the time at which the next of the
 // others may be; 0 if there is none.
-func (t *Table) Waiting(nowMs int64) (ready int, nextMs int64) {
+func (t *Table) CountReady(nowMs int64) (ready int, nextMs int64) {
 	ready = t.counts[sheaf.PartitionPending]
 	if t.delayed == 0 {
 		return ready, 0

@@ -35,6 +35,8 @@ type Row struct {
 	CPUMs      uint32
 	PeakKiB    uint32
 	Output     Digest
+	Content    uint64 // digest of the output's files without their times; 0 if the client has reported none
+	Input      uint64 // of a downstream partition: digest of the upstream contents that it was released with
 }
 
 // NotBeforeMs returns the cluster time before which a pending partition is not placed again; 0 if it may be placed immediately.
@@ -45,8 +47,13 @@ func (r Row) NotBeforeMs() int64 {
 	return r.StartedMs
 }
 
+// Waiting is the state of a partition whose upstream partitions have not all succeeded. Only the table has it: everyone else sees pending.
+const Waiting = sheaf.PartitionState(sheaf.PartitionStates)
+
+const stateCount = sheaf.PartitionStates + 1
+
 // Counts holds the number of partitions in each state.
-type Counts [sheaf.PartitionStates]int
+type Counts [stateCount]int
 
 // States is a set of states.
 type States uint8
@@ -91,7 +98,7 @@ type Table struct {
 type group struct {
 	owner   *token
 	pages   []*page // nil if every partition of the page is pending and untouched
-	counts  [sheaf.PartitionStates]uint32
+	counts  [stateCount]uint32
 	delayed uint32
 }
 

@@ -202,7 +202,7 @@ func check(t *rapid.T, table *Table, m model) {
 	if got, want := table.Ready(now, from, limit).String(), m.ready(now, from, limit).String(); got != want {
 		t.Fatalf("Ready(%d, %d, %d): got %s, want %s", now, from, limit, got, want)
 	}
-	ready, next := table.Waiting(now)
+	ready, next := table.CountReady(now)
 	wantNext := int64(0)
 	for _, r := range m {
 		if r.State == sheaf.PartitionPending && r.StartedMs > now && (wantNext == 0 || r.StartedMs < wantNext) {

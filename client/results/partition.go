@@ -1,0 +1,74 @@
+package results
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/data/source/merged"
+	"github.com/sheaf-run/agent/internal/network/datatoken"
+	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// OpenPartition opens what one partition has committed to the output at a job:// URL that names a run. It asks the servers at its first
+// use, and shares no locations with other sources.
+func (r *Reader) OpenPartition(rawURL string, partition int) source.Source {
+	run, name, _ := sheaf.CutResult(rawURL)
+	x := &result{reader: r, run: sheaf.RunID(run), output: name, isSingle: true}
+	return merged.New(merged.Config{Output: name, Open: x.open, Lines: func(ctx context.Context) ([]byte, error) {
+		return withRetry(ctx, func(refresh bool) ([]byte, error) { return x.partitionLines(ctx, partition, refresh) })
+	}})
+}
+
+// partitionLines returns the manifest that a merge of this partition alone would make.
+func (x *result) partitionLines(ctx context.Context, partition int, refresh bool) ([]byte, error) {
+	loc, err := x.locate(ctx, partition, refresh)
+	if empty := output.Digest(nil); err != nil || bytes.Equal(loc.digest, empty[:]) {
+		return nil, err
+	}
+	encoded, err := x.readManifest(ctx, loc)
+	if err != nil {
+		return nil, err
+	}
+	if digest := output.Digest(encoded); !bytes.Equal(loc.digest, digest[:]) {
+		return nil, sheaf.Unavailable.Errorf("node %s has another output of partition %d than the committed one", loc.node, partition)
+	}
+	m, err := output.Decode(encoded)
+	for i := range m.Files {
+		f := &m.Files[i]
+		f.Object, f.Header = nil, ""
+		f.Parts = []sheaf.Part{{Partition: partition, Attempt: loc.attempt, Node: loc.node, Size: f.Size, SHA256: f.SHA256}}
+	}
+	return m.Encode(), err
+}
+
+// readManifest reads the manifest of an output, here or on the node that has it.
+func (x *result) readManifest(ctx context.Context, loc location) ([]byte, error) {
+	if loc.node == x.reader.Node {
+		st, err := x.reader.Stores(loc.run)
+		if err != nil {
+			return nil, err
+		}
+		rec, err := st.Record(loc.partition, loc.attempt)
+		return rec.Manifest, err
+	}
+	peer, done, err := x.reader.Peer(loc.node)
+	if err != nil {
+		return nil, unreachableError{err}
+	}
+	defer done()
+	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, loc.token))
+	defer cancel()
+	recv, err := wire.Records(ctx, peer, &wire.ReadRecordsRequest{Run: string(loc.run), First: []uint32{uint32(loc.partition)},
+		Count: []uint32{1}, Attempt: []uint32{loc.attempt}}, wire.MaxManifest)
+	if err != nil {
+		return nil, nodeError(loc.node, err)
+	}
+	rec, err := recv()
+	if err != nil {
+		return nil, nodeError(loc.node, err)
+	}
+	return rec.GetManifestJson(), nil
+}

@@ -1,0 +1,216 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/server/state/table"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// A downstream partition counts only while the digest of what it has read equals that of the present outputs upstream. Commands note the
+// partitions for which that may have changed, and settleStages restores it before the entry ends.
+
+// allRows is the range of all partitions of any run.
+var allRows = sheaf.Range{Last: sheaf.MaxPartitions}
+
+// unsettled has the partitions of a downstream run that an entry has yet to settle.
+type unsettled struct {
+	r    *state.RunTxn
+	rows []sheaf.Range // in any order
+}
+
+// unsettle notes partitions of a run, if it is a downstream one.
+func (s *step) unsettle(r *state.RunTxn, rows sheaf.Range) {
+	if !r.IsDownstream() {
+		return
+	}
+	i := slices.IndexFunc(s.unsettled, func(u unsettled) bool { return u.r == r })
+	if i < 0 {
+		s.unsettled = append(s.unsettled, unsettled{r, []sheaf.Range{rows}})
+		return
+	}
+	switch u := &s.unsettled[i]; {
+	case rows == allRows:
+		u.rows = []sheaf.Range{rows}
+	case u.rows[0] == allRows:
+	case u.rows[len(u.rows)-1].Last+1 == rows.First:
+		u.rows[len(u.rows)-1].Last = rows.Last
+	default:
+		u.rows = append(u.rows, rows)
+	}
+}
+
+// unsettleBelow notes the same partitions in the stages after a run.
+func (s *step) unsettleBelow(up *state.RunTxn, rows sheaf.Range) {
+	for _, id := range up.Dependents {
+		if r := s.Run(id); r != nil && slices.Contains(r.Stage.Upstream, up.ID) {
+			s.unsettle(r, rows)
+		}
+	}
+}
+
+func oneRow(i int) sheaf.Range { return sheaf.Range{First: i, Last: i} }
+
+// settleStages settles what was noted, the earlier stages first.
+func (s *step) settleStages() {
+	for len(s.unsettled) > 0 {
+		slices.SortFunc(s.unsettled, func(a, b unsettled) int { return cmp.Compare(a.r.Created, b.r.Created) })
+		u := s.unsettled[0]
+		s.unsettled = s.unsettled[1:]
+		if u.r.Status != sheaf.RunPending && u.r.Status != sheaf.RunSplitting && u.r.Status != sheaf.RunRunning {
+			continue
+		}
+		s.reply.Freed = append(s.reply.Freed, u.r.ID)
+		s.followUpstream(u.r)
+		s.settle(u.r, u.rows...)
+		s.advance(u.r)
+	}
+}
+
+// settling is one pass over partitions of a downstream run.
+type settling struct {
+	*step
+	r        *state.RunTxn
+	upstream *state.Upstream
+	origins  *state.Origins
+	// The partitions that go from waiting to another state. Changed as ranges, whole pages stay without data.
+	reused, skipped sheaf.Ranges
+}
+
+// settle brings partitions in line with the outputs upstream. It returns how many of them have not succeeded in an upstream run that has
+// ended.
+func (s *step) settle(r *state.RunTxn, rows ...sheaf.Range) (failedAbove int) {
+	if r.Partitions == nil || r.Reuse.Pending || r.Stopping() || r.Status.Terminal() {
+		return 0
+	}
+	t, upstream, origins := r.Table(), s.Upstream(r.Stage.Upstream), s.Origins()
+	for _, x := range rows {
+		pass := settling{step: s, r: r, upstream: upstream, origins: origins}
+		for i := x.First; i <= min(x.Last, t.Len()-1); i++ {
+			if input := upstream.Input(i); input != 0 {
+				pass.release(i, input)
+			} else if pass.hold(i) {
+				failedAbove++
+			}
+		}
+		for _, y := range pass.reused {
+			t.Transition(y.First, y.Last, pending|waiting, sheaf.PartitionReused, false)
+			s.unsettleBelow(r, y)
+		}
+		for _, y := range pass.skipped {
+			t.Transition(y.First, y.Last, pending|waiting, sheaf.PartitionCancelled, false)
+		}
+	}
+	return failedAbove
+}
+
+// release handles a partition whose upstream outputs are all committed, and have this digest.
+func (p *settling) release(i int, input uint64) {
+	t := p.r.Table()
+	row := t.Row(i)
+	switch row.State {
+	case sheaf.PartitionCancelled: // only a retry brings it back
+		return
+	case sheaf.PartitionReused:
+		if m, ok := p.origins.Candidate(p.r.Run, i); !ok || m.Row.Input == input { // the merge finds a lost one
+			return
+		}
+		row = p.discard(i, row)
+	case sheaf.PartitionPending, table.Waiting:
+		if row.Fence == 0 && row.Generation == 0 && p.hasCandidate(i, input) {
+			p.reused = p.reused.Add(i)
+			return
+		}
+		if row.Input != input && row.Fence > 0 { // its failures and its checkpoint belong to another input
+			row = p.discard(i, row)
+		}
+	default:
+		if row.Input == input || PlantedFault == faultKeepOutdated && row.State == sheaf.PartitionAssigned {
+			return
+		}
+		row = p.discard(i, row)
+	}
+	if row.State != sheaf.PartitionPending || row.Input != input {
+		row.State, row.Input = sheaf.PartitionPending, input
+		t.Set(i, row)
+	}
+}
+
+func (p *settling) hasCandidate(i int, input uint64) bool {
+	m, ok := p.origins.Candidate(p.r.Run, i)
+	return ok && (m.Row.Input == input || PlantedFault == faultAnyInput) && p.origins.Reachable(m)
+}
+
+// hold handles a partition that lacks an upstream output. It reports whether that has failed for good.
+func (p *settling) hold(i int) (hasFailed bool) {
+	isFinal := false // an output of an ended run may also be gone
+	for k := 0; p.upstream != nil && k < len(p.upstream.Runs); k++ {
+		if up := p.upstream.Runs[k]; up.Status.Terminal() {
+			_, isThere := p.upstream.Origin(k, i)
+			isFinal, hasFailed = isFinal || !isThere, hasFailed || !committed.Has(up.Partitions.State(i))
+		}
+	}
+	t := p.r.Table()
+	switch state := t.View().State(i); {
+	case state == sheaf.PartitionCancelled:
+	case (pending | waiting).Has(state) && isFinal:
+		p.skipped = p.skipped.Add(i)
+	case state == sheaf.PartitionPending:
+		t.Transition(i, i, pending, table.Waiting, false)
+	case hasFailed: // it has read an output that is no longer valid
+		p.discard(i, t.Row(i))
+		p.skipped = p.skipped.Add(i)
+	}
+	return hasFailed
+}
+
+// discard ends the attempts at a partition at no cost, and drops its output or its failure. It returns the pending row.
+func (p *settling) discard(i int, row table.Row) table.Row {
+	r := p.r
+	if r.Backups > 0 {
+		if other := p.Backup(r.ID, uint32(i)); other != nil {
+			p.DeleteBackup(r, other)
+		}
+	}
+	if r.Carryovers > 0 {
+		p.discardCheckpoint(p.Carryover(r, uint32(i)))
+		p.DeleteCarryover(r, uint32(i))
+	}
+	if r.AwaitsMemory(row) && r.AwaitingMemory > 0 {
+		r.Change().AwaitingMemory--
+	}
+	if row.Failures > 0 || row.Failure != sheaf.FailNone {
+		r.Succeeded(i)
+	}
+	if committed.Has(row.State) {
+		p.dropOutput(r, i, row)
+	} else {
+		r.Table().Set(i, invalidatedRow(row))
+	}
+	if !slices.Contains(p.reply.Invalidated, r.ID) {
+		p.reply.Invalidated = append(p.reply.Invalidated, r.ID)
+	}
+	return r.Table().Row(i)
+}
+
+// awaitsLostInput reports whether an upstream run makes an input of a partition again. It has it do so if the output is out of reach.
+func (s *step) awaitsLostInput(r *state.RunTxn, i int) (awaits bool) {
+	upstream := s.Upstream(r.Stage.Upstream)
+	for k := 0; upstream != nil && k < len(upstream.Runs); k++ {
+		up := upstream.Runs[k]
+		if m, ok := upstream.Origin(k, i); ok && s.Origins().Reachable(m) || up.Status.Terminal() || up.Result.Publishing {
+			continue
+		}
+		lost, attempt := &wire.Executions{Run: string(up.ID)}, uint32(0)
+		if row := up.Partitions.Row(i); row.State == sheaf.PartitionSucceeded {
+			attempt = row.Attempt
+		}
+		lost.Add(i, attempt)
+		awaits = s.invalidateOutput(&InvalidateOutput{Outputs: lost}) == nil || awaits
+		s.reply.Freed, s.reply.Invalidated = append(s.reply.Freed, up.ID), append(s.reply.Invalidated, up.ID)
+	}
+	return awaits
+}

@@ -1,0 +1,83 @@
+package sheaf
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// HasRows reports whether each partition has the values of a row, also if the table has not been read yet.
+func (s *Split) HasRows() bool {
+	return s != nil && (s.Rows != nil || len(s.Sweep) > 0 || s.From != nil)
+}
+
+// IsFrom reports whether the partitions come from the job that writes an input.
+func (s *Split) IsFrom(input string) bool {
+	return s != nil && s.From != nil && slices.Contains(s.From.Inputs, input)
+}
+
+// IsDownstream reports whether the job has the partitions of another one.
+func (j *Job) IsDownstream() bool { return j.Split != nil && j.Split.From != nil }
+
+// FileList returns the entries of Files, which is a pointer so that inputs can be compared.
+func (in Input) FileList() []string {
+	if in.Files == nil {
+		return nil
+	}
+	return *in.Files
+}
+
+// HasSamples reports whether the rows of a job have files of their own.
+func (j *Job) HasSamples() bool { return slices.ContainsFunc(j.Inputs, j.IsPerSample) }
+
+// IsPerSample reports whether each row gets its own files of an input.
+func (j *Job) IsPerSample(in Input) bool { return len(in.FileList()) > 0 || j.Split.IsFrom(in.Name) }
+
+// RequiresFiles reports whether a task fails if it leaves an output of the job empty.
+func (j *Job) RequiresFiles(o Output) bool { return o.NeedsFiles || !o.AllowEmpty && j.HasSamples() }
+
+// UsedColumns returns the columns that can affect a partition. In a job with samples, tasks get no variables for the others, and reuse
+// ignores them.
+func (j *Job) UsedColumns() []string {
+	t, columns := &j.Task, j.Split.Columns()
+	isUploaded := func(f JobFile) bool { return f.Source != "" } // it may name any
+	isValue := func(name string) bool { return strings.HasPrefix(name, "item.") && name != "item.number" }
+	if !j.HasSamples() || t.Worker != nil || slices.ContainsFunc(t.Files, isUploaded) || RefersToAny(t, isValue) ||
+		len(columns) == 1 {
+		return columns
+	}
+	return slices.DeleteFunc(slices.Clone(columns), func(column string) bool {
+		isReference := func(name string) bool { c, ok := ReferredColumn(name); return ok && c == column }
+		isUsed := column == j.Split.GroupBy || j.IsDownstream() && slices.Contains(j.Split.From.Used, column) ||
+			slices.ContainsFunc(j.Inputs, func(in Input) bool { return refersTo(in.FileList(), isReference) }) ||
+			RefersToAny(t, isReference) || t.Mentions(RowVariable(column))
+		return !isUsed
+	})
+}
+
+// RowFiles returns the paths that a row names in an input, relative to its source. An entry with an empty cell names nothing.
+func (in Input) RowFiles(columns, row []string) (paths []string, err error) {
+	for _, entry := range in.FileList() {
+		hasEmptyCell := false
+		name, err := Expand(entry, func(reference string) (string, bool) {
+			column, _ := ReferredColumn(reference)
+			i := slices.Index(columns, column)
+			if i < 0 {
+				return "", false
+			}
+			hasEmptyCell = hasEmptyCell || row[i] == ""
+			return row[i], true
+		})
+		switch clean := path.Clean("/" + name)[1:]; {
+		case err != nil:
+			return nil, err
+		case hasEmptyCell:
+		case clean == "" || slices.Contains(strings.Split(name, "/"), "..") || strings.Contains(name, "\x00"):
+			return nil, Invalid.Errorf("%q is no path below the source of input %q", name, in.Name).WithField("files").
+				WithHint("write it without .., and make a directory above the source if you need to")
+		case !slices.Contains(paths, clean):
+			paths = append(paths, clean)
+		}
+	}
+	return paths, nil
+}
