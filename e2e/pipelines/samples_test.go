@@ -19,7 +19,7 @@ job "clean" {
   }
   split { rows = "samples.csv" }
   shell = <<-END
-    echo clean ${row.sample} >> $RAN
+    echo clean ${row.sample} >> "$RAN"
     if grep -rq bad reads/; then echo broken sample >&2; exit 4; fi
     text=$(find reads/ -type f | sort | xargs cat | sed '/^#/d')
     if [ -n "$text" ]; then echo "$text" > o/text; fi
@@ -33,7 +33,7 @@ job "clean" {
 job "upper" {
   input "i" { source = "job://clean/o" }
   split { from = "i" }
-  shell = "echo upper ${row.sample} >> $RAN; tr a-z A-Z < i/text > o/text"
+  shell = "echo upper ${row.sample} >> \"$RAN\"; tr a-z A-Z < i/text > o/text"
   task "upper" { trace = false }
   output "o" { intermediate = true }
 }
@@ -41,13 +41,13 @@ job "join" {
   input "a" { source = "job://clean/o" }
   input "b" { source = "job://upper/o" }
   split { from = ["a", "b"] }
-  shell = "echo join ${row.sample} >> $RAN; echo ${row.group} $SHEAF_ROW_GROUP $(cat a/* b/*) > o/${row.sample}"
+  shell = "echo join ${row.sample} >> \"$RAN\"; echo ${row.group} $SHEAF_ROW_GROUP $(cat a/* b/*) > o/${row.sample}"
   task "join" { trace = false }
   output "o" {}
 }
 job "summary" {
   input "i" { source = "job://join/o" }
-  shell = "echo summary >> $RAN; cat i/* > o/all"
+  shell = "echo summary >> \"$RAN\"; cat i/* > o/all"
   task "summary" { trace = false }
   output "o" {}
 }
@@ -181,7 +181,7 @@ job "last" {
 		harness.WriteFile(t, filepath.Join(dir, name), text)
 	}
 	a.MustRun("job", "run", "-detach", "-upload", filepath.Join(dir, "p.hcl"))
-	harness.WaitFor(t, "all runs fail", func() bool { return strings.Count(a.MustRun("job", "list", "-t", "{{.Status}}"), "failed") == 4 })
+	harness.WaitFor(t, "all runs fail", func() bool { return strings.Count(a.MustRun("job", "list"), " failed") == 4 })
 	a.MustRun("job", "retry", "first")
 	a.MustRun("job", "wait", "last")
 	a.MustRun("job", "results", "last", "-o", filepath.Join(dir, "out"))

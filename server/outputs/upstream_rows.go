@@ -14,7 +14,8 @@ import (
 // rowsPerScan bounds the chunks of a manifest that are in memory at a time.
 const rowsPerScan = 1 << 16
 
-// UpstreamRows returns the chunks of a table with a row for each partition of a run, for a job that has the same partitions and these columns.
+// UpstreamRows returns the chunks of a table with a row for each partition of a run, for a job that has the same partitions and
+// these columns.
 func UpstreamRows(ctx context.Context, chunks Chunks, up *state.Run, columns []string) (table []shard.Chunk, err error) {
 	if up == nil || up.Partitions == nil {
 		return nil, sheaf.Unavailable.New("the upstream run has no partitions")
