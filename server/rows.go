@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/sheaf-run/agent/data/rows"
-	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/outputs"
@@ -38,11 +37,12 @@ func (s *Server) storeRows(ctx context.Context, id sheaf.RunID, table *rows.Enco
 }
 
 // UpstreamRows returns the rows that a downstream job would have if it were submitted now.
-func (s *Server) UpstreamRows(ctx context.Context, job *sheaf.Job) ([]shard.Chunk, error) {
+func (s *Server) UpstreamRows(ctx context.Context, job *sheaf.Job) (*rows.Encoded, error) {
 	snap := s.store.Snapshot()
 	upstream, err := snap.PinnedUpstream(job)
 	if err != nil {
 		return nil, err
 	}
-	return outputs.UpstreamRows(ctx, s.store, snap.Run(upstream[0]), job.Split.Columns())
+	chunks, err := outputs.UpstreamRows(ctx, s.store, snap.Run(upstream[0]), job.Split.Columns())
+	return &rows.Encoded{Chunks: chunks}, err
 }

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -53,8 +52,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	table, err := requestRows(r.Context(), parsed)
 	if err == nil && parsed.IsDownstream() {
-		table = &rows.Encoded{}
-		table.Chunks, err = a.Server.UpstreamRows(r.Context(), parsed)
+		table, err = a.Server.UpstreamRows(r.Context(), parsed)
 	}
 	if err != nil {
 		return err
