@@ -40,7 +40,8 @@ func TestManual(t *testing.T) {
 	u.addThumbnails()
 	u.run(`select_namespace; kubectl config set users.$(kubectl config view --minify -o jsonpath='{.users[0].name}').act-as user
 		exits 1 kubectl auth can-i create rolebindings
-		`+strings.Join(commands(t, "pods.md"), "")+"identify $(find result -name image1.jpg)", "\n1\n", "\n2\n", "\n3\n", "100x75", "tasks run as 65534")
+		`+strings.Join(commands(t, "pods.md"), "")+"identify $(find result -name image1.jpg)",
+		"\n1\n", "\n2\n", "\n3\n", "100x75", "tasks run as 65534")
 }
 
 // TestCommand: tasks share one pod, and none sees what an earlier one has left.
