@@ -18,6 +18,8 @@ const (
 	minRequest = 256 << 10
 	// checkInterval is the time between two checks that no request has caused.
 	checkInterval = 2 * time.Second
+	// reliefTimeout is how long work waits for the servers to take copies off a full disk.
+	reliefTimeout = 5 * time.Second
 	// A capacity that has changed by a factor of smallChange is reported after reportInterval, and by largeChange immediately. Each report
 	// is an entry in the servers' log.
 	smallChange, largeChange = 1.25, 2
@@ -55,7 +57,7 @@ func (s *Space) make(bytes int64) (free int64, ok bool) {
 	if err != nil {
 		return 0, false // the write reports a disk that fails
 	}
-	wanted := bytes + min(maxFloor, (u.Bytes+u.FreeBytes)/4)
+	wanted := bytes + u.floor()
 	if free = u.FreeBytes; free < wanted {
 		free += s.Reclaim(wanted - free)
 	}
@@ -65,6 +67,28 @@ func (s *Space) make(bytes int64) (free int64, ok bool) {
 	s.credit = (free - wanted) / 2 // others write too
 	return free, true
 }
+
+// Await asks for more space after a write has found the disk full, and reports whether it has come in time. The servers must agree before
+// a second copy of an output makes way.
+func (s *Space) Await(ctx context.Context) bool {
+	before, err := s.Measure()
+	if err != nil || s.OnShortage == nil {
+		return false
+	}
+	for end := time.Now().Add(reliefTimeout); time.Now().Before(end); {
+		s.OnShortage(before.FreeBytes + min(before.floor(), before.Bytes))
+		if wait.Sleep(ctx, checkInterval/10) != nil {
+			return false
+		}
+		if u, err := s.Measure(); err == nil && u.FreeBytes > before.FreeBytes+minRequest {
+			return true
+		}
+	}
+	return false
+}
+
+// floor returns the free space that [Space] keeps.
+func (u Usage) floor() int64 { return min(maxFloor, (u.Bytes+u.FreeBytes)/4) }
 
 // Capacity returns the free and reclaimable bytes at the last check.
 func (s *Space) Capacity() int64 { return s.capacity.Load() }

@@ -58,3 +58,16 @@ func TestSpaceReportsLargeChanges(t *testing.T) {
 		}
 	})
 }
+
+// TestAwait: a staging that finds the disk full gets the space of a second copy.
+func TestAwait(t *testing.T) {
+	usage := Usage{Bytes: 30 << 20, FreeBytes: 10 << 20}
+	s := &Space{Measure: func() (Usage, error) { return usage, nil }, OnShortage: func(bytes int64) {
+		if bytes > usage.FreeBytes {
+			usage = Usage{Bytes: 15 << 20, FreeBytes: 25 << 20}
+		}
+	}}
+	if !s.Await(t.Context()) {
+		t.Error("got no space, want that of the copy")
+	}
+}

@@ -101,6 +101,9 @@ func (s *stager) stage(x *execution.Execution) {
 		if uplink.IsNoSpace(err) && s.cfg.Space.Reclaim(math.MaxInt64) > 0 {
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
 		}
+		if mayHaveCopies := !s.cfg.HasShell && !s.cfg.Transient; uplink.IsNoSpace(err) && mayHaveCopies && s.cfg.Space.Await(ctx) {
+			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
+		}
 		s.loop.Post(func() {
 			cancel()
 			switch {
