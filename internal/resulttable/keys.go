@@ -6,7 +6,9 @@ const maxKeys = 1000
 // Keys are the columns that tasks add: the keys of last lines that are JSON objects.
 type Keys struct {
 	Names []string // in the order of their first use
-	index map[string]int
+	// KeepsLines leaves a line in its cell, although the keys have all of its content.
+	KeepsLines bool
+	index      map[string]int
 }
 
 // Add adds the keys of a last line.
@@ -36,7 +38,7 @@ func (k *Keys) Cells(line string) []string {
 			complete = false
 		}
 	}
-	if !complete {
+	if !complete || k.KeepsLines {
 		cells[len(k.Names)] = line
 	}
 	return cells

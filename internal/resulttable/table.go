@@ -74,7 +74,11 @@ func (t *Table) writePartition(p *sheaf.Partition, lastLine string) error {
 	if p.ExitCode != nil {
 		code = strconv.Itoa(*p.ExitCode)
 	}
-	outcome := append([]string{p.State.String(), code}, t.Keys.Cells(lastLine)...)
+	status := p.State.String()
+	if p.Skipped {
+		status = "skipped"
+	}
+	outcome := append([]string{status, code}, t.Keys.Cells(lastLine)...)
 	rows := p.Batch
 	if len(rows) == 0 {
 		rows = []sheaf.NamedValues{p.Row}

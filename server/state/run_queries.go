@@ -331,7 +331,7 @@ func (s *Snapshot) Partition(r *Run, i int) sheaf.Partition {
 	case row.State == sheaf.PartitionPending && r.Partitions.State(i) == table.Waiting:
 		p.Reason = "waits for the same partition upstream"
 	case row.State == sheaf.PartitionCancelled && r.IsDownstream() && !r.Stopping():
-		p.Reason = "skipped: the same partition has not succeeded upstream"
+		p.Reason, p.Skipped = "skipped: the same partition has not succeeded upstream", true
 	case row.State == sheaf.PartitionPending && row.StartedMs > 0:
 		p.Reason = "waits until " + msTime(row.StartedMs).UTC().Format(time.RFC3339) + " to be tried again"
 	case row.State != sheaf.PartitionPending && row.StartedMs > 0:

@@ -35,6 +35,7 @@ func newTable(ctx context.Context, c *api.Client, run *api.Run, partitions sheaf
 		return nil
 	}
 	t := &table{Table: resulttable.New(columns, listPartitions(ctx, c, run.ID, partitions, run.Job.Split))}
+	t.Keys.KeepsLines = true // scripts parse them
 	t.packer = s2.NewWriter(&t.lines, s2.WriterConcurrency(1), s2.WriterBlockSize(64<<10))
 	return t
 }
