@@ -27,8 +27,8 @@ With a file, flags override it: -input replaces the input with the same mount, -
 `
 
 // pipelineFlags are the flags of `agent job run` that apply to a file with several jobs, besides those of agents and targets.
-var pipelineFlags = []string{"var", "var-file", "param", "only", "local", "on", "upload", "image", "j", "o", "detach", "hold", "rerun",
-	"secret", "timeout", "namespace", "json", "t", "q"}
+var pipelineFlags = []string{"var", "var-file", "param", "only", "limit", "local", "on", "upload", "image", "j", "o", "detach", "hold",
+	"rerun", "secret", "timeout", "namespace", "json", "t", "q"}
 
 // jobRunCommand is `agent job run`.
 type jobRunCommand struct {
@@ -60,6 +60,7 @@ func jobRun(e *env) *cobra.Command {
 	f.BoolVar(&j.Now, "now", false, "for a job with a schedule: start a run now, too")
 	f.StringArrayVar(&j.Secrets, "secret", nil, "give a temporary cluster the secret `NAME=FILE`, which stays in memory; may be repeated")
 	f.StringArrayVar(&j.Only, "only", nil, "of a file with several jobs, run this `JOB` and those that it needs")
+	f.IntVar(&j.Limit, "limit", 0, "try the jobs on the first `N` rows or partitions")
 	return c
 }
 

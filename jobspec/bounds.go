@@ -56,6 +56,7 @@ var intRanges = map[string]intRange{
 	"copies":                       {1, 2},
 	"keep":                         {1, 1000},
 	"split.batch_size":             {1, sheaf.MaxPartitions},
+	"split.limit":                  {1, sheaf.MaxPartitions},
 	"split.partitions":             {1, sheaf.MaxPartitions},
 	"split.rows.count":             {0, sheaf.MaxPartitions},
 	"split.header":                 {1, 1000},

@@ -74,6 +74,9 @@ var fieldDecisions = map[string]decision{
 	"Templated":     {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},        // derived by the parser
 	"ScheduledAt":   {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},        // set by a start
 	"Administrator": {level.Defaults, placement, verbatim, notInPoolKey, homeOnly, notPrinted}, // set by the servers
+	"Conda":         {level.First, viaTask, verbatim, notInPoolKey, copied, printed},           // never reaches the log
+	"Python":        {level.First, viaTask, verbatim, notInPoolKey, copied, printed},
+	"Trial":         {level.Samples, afterRun, verbatim, notInPoolKey, copied, notPrinted}, // set by -limit
 	"Keep":          {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
 	"Inputs.Name":         {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
@@ -116,6 +119,10 @@ var fieldDecisions = map[string]decision{
 	"Split.From.Columns":       {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted}, // from the jobs upstream
 	"Split.From.Used":          {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
 	"Split.From.Filtered":      {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.Sheet.Path":         {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted}, // printed with its input
+	"Split.Sheet.Columns":      {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.Sheet.Source":       {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.Limit":              {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
 	"Split.Listed.Paths":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Size":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Identity":    {level.First, inShards, verbatim, notInPoolKey, copied, printed},
@@ -133,6 +140,7 @@ var fieldDecisions = map[string]decision{
 	"Split.Separator":          {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Quotes":             {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 
+	"Parallelism.Shared":      {level.Samples, placement, verbatim, notInPoolKey, homeOnly, notPrinted}, // set by -j
 	"Parallelism.Constant":    {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Parallelism.Coefficient": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 

@@ -73,6 +73,8 @@ func (b *block) job(j *sheaf.Job) {
 	b.intArg("keep", &j.Keep)
 	b.intArg("copies", &j.Copies)
 	b.boolArg("on_request", &j.OnRequest)
+	b.stringArg("conda", &j.Conda)
+	b.boolArg("python", &j.Python)
 	b.eachBlock("input", "inputs", 1, func(in *block) {
 		j.Inputs = append(j.Inputs, in.input())
 	})
@@ -108,6 +110,7 @@ func (b *block) job(j *sheaf.Job) {
 		in.reportUnknown()
 	})
 	inherited := b.shell(j, nil) // it sets the paths at which a reduce reads
+	b.attachSheet(j)
 	b.singleBlock("reduce", 1, func(in *block) { in.reduce(j, inherited) })
 	b.singleBlock("multiregion", 0, func(in *block) {
 		j.Multiregion = &sheaf.Multiregion{}
@@ -177,6 +180,7 @@ func (c *checker) job(j *sheaf.Job) {
 		c.parallelism(j.Parallelism)
 	}
 	c.task("task", &j.Task)
+	c.software(j)
 	c.workDir("task", &j.Task, j.Outputs)
 	c.cwd("task", &j.Task, j.Outputs)
 	c.workspace(j)
@@ -226,6 +230,7 @@ func (c *checker) meta(meta map[string]string) {
 
 // job writes the job block.
 func (w *writer) job(j *sheaf.Job) {
+	j = j.DetachSheet()
 	w.open("job", j.Name)
 	w.templated = j.Templated
 	w.stringArg("type", j.Type, sheaf.JobBatch)
@@ -248,6 +253,8 @@ func (w *writer) job(j *sheaf.Job) {
 	w.intArg("keep", j.Keep, 0)
 	w.intArg("copies", j.Copies, 0)
 	w.boolArg("on_request", j.OnRequest, false)
+	w.stringArg("conda", j.Conda, "")
+	w.boolArg("python", j.Python, false)
 	w.parameters(j.Parameters)
 	for _, in := range j.Inputs {
 		w.input(in)

@@ -21,7 +21,7 @@ func (c *checker) dialect(s *sheaf.Split) {
 		c.fail(p.Field, p.Msg, "", p.Hint)
 		return
 	}
-	if s.Records == sheaf.RecordsCSV || s.Rows != nil && s.Rows.File != "" {
+	if s.Records == sheaf.RecordsCSV || s.Rows != nil && s.Rows.File != "" || s.Sheet != nil {
 		return
 	}
 	for _, arg := range [][2]string{{"separator", s.Separator}, {"quotes", s.Quotes}} {

@@ -26,7 +26,11 @@ func (b *block) rows(s *sheaf.Split) {
 			b.reportArg("rows", "rows is empty", "", rowsHint)
 			return
 		}
-		s.Rows = &sheaf.Rows{File: file}
+		if scheme(file) == "job" {
+			b.sheet(s, file)
+		} else {
+			s.Rows = &sheaf.Rows{File: file}
+		}
 		return
 	}
 	if t := v.Type(); !t.IsTupleType() && !t.IsListType() && !t.IsSetType() {

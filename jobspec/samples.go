@@ -57,10 +57,6 @@ func (c *checker) from(j *sheaf.Job) {
 		return
 	case len(f.Inputs) == 0:
 		c.fail(field, "from names no input", "", `write from = "INPUT"`)
-	case j.Stands():
-		c.fail(field, "from cannot be used in a standing job", "", "split the input with a glob")
-	case j.Multiregion != nil:
-		c.fail(field, "from cannot be used in a job over several regions", "", "split the input with a glob, or leave out multiregion")
 	case j.Task.Workspace != nil:
 		c.fail(field, "from cannot be used with a workspace", "", "leave one of them out")
 	case len(f.Columns) == 0 && !c.allowUnreadFiles:
@@ -115,9 +111,10 @@ func (s *jobSorter) checkUpstream(b jobBlock) {
 			fail("add its job block to the file, or split the input with a glob", "from needs job %s in the same file", quoted(name))
 		case !slices.ContainsFunc(up.Outputs, func(o sheaf.Output) bool { return o.Name == output }):
 			fail("read it without from", "output %s of job %s is that of a reduce, which has no partitions", quoted(output), quoted(name))
-		case up.Type == sheaf.JobOps || up.Multiregion != nil || up.Split.HasRows() && up.Split.Batched():
-			fail("split the input with a glob",
-				"from cannot follow job %s: it has batches of rows, or runs on all nodes or in several regions", quoted(name))
+		case up.Type == sheaf.JobOps || up.Split.HasRows() && up.Split.Batched():
+			fail("split the input with a glob", "from cannot follow job %s: it has batches of rows, or runs on all nodes", quoted(name))
+		case b.Multiregion != nil && len(first.InputsIn("")) < len(first.Inputs):
+			fail("leave out multiregion", "the names of the files of job %s would leave their regions", quoted(first.Name))
 		case up.Publish != nil && up.Publish.Direct:
 			fail("leave out direct", "from cannot follow job %s, which keeps its outputs only in a bucket", quoted(name))
 		case FirstStage(up.Job, s.sorted) != first:
@@ -168,8 +165,12 @@ func downstreamItems(s *sheaf.Split) []string {
 	return []string{"item.number"}
 }
 
-// Inherit completes the from of a job. The jobs before it in the file must have their tables and files, and have inherited themselves.
+// Inherit gives a job the columns that depend on the others of its file. All must have their files. Those before it must have their tables,
+// and have inherited themselves.
 func Inherit(job *sheaf.Job, all []*sheaf.Job) {
+	if job.Split != nil && job.Split.Sheet != nil && len(job.Split.Sheet.Columns) == 0 {
+		job.Split.Sheet.Columns = sheetColumns(job, all)
+	}
 	upstream := Upstream(job, all)
 	if len(upstream) == 0 {
 		return

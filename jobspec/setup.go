@@ -93,3 +93,16 @@ func (w *writer) setup(s *sheaf.Setup) {
 	w.stringListArg("files", s.Files)
 	w.close()
 }
+
+// software checks the arguments that become a setup.
+func (c *checker) software(j *sheaf.Job) {
+	switch name := j.SoftwareArgument(); {
+	case name == "":
+	case j.Python && j.Conda != "":
+		c.fail("python", "python and conda exclude each other", "", "list the Python packages under pip: in "+quoted(j.Conda))
+	case j.Task.Setup != nil:
+		c.fail(name, name+" and setup exclude each other", "", "leave one of them out")
+	case j.Task.Driver != "exec":
+		c.fail(name, name+" cannot be used with an image or a module", "", "leave it out, and put the software there")
+	}
+}

@@ -123,7 +123,7 @@ func (b *block) shellResources(t *sheaf.Task, hasShell bool) {
 
 // severalValuesHint says how a task gets all values of a reference. With rows, INPUT/* has the files of all partitions.
 func severalValuesHint(s *sheaf.Split, ref string) string {
-	if s == nil || s.Rows == nil && s.Sweep == nil {
+	if !s.HasRows() {
 		return "write INPUT/*: a task sees only the files of its partition; ${item.key} is the key of its group"
 	}
 	hint := fmt.Sprintf(`replace shell by a task whose config has args = ["${%s}"], which is repeated for each row`, hclReference(ref))

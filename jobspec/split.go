@@ -65,7 +65,11 @@ func (c *checker) split(j *sheaf.Job) {
 	c.records(s)
 	c.stdin(j)
 	c.rows(s)
+	c.sheet(j)
 	c.from(j)
+	if s.Limit != 0 {
+		c.intValue("split.limit", "limit", s.Limit)
+	}
 	reported := map[string]bool{}
 	for _, p := range c.errs {
 		reported[p.Field] = true
@@ -101,6 +105,9 @@ func (w *writer) split(s *sheaf.Split) {
 	w.boolArg("each", s.Each, false)
 	w.sweep(s.Sweep)
 	w.rows(s.Rows)
+	if s.Sheet != nil {
+		w.arg("rows", quote(s.Sheet.Source+"/"+s.Sheet.Path))
+	}
 	if s.From != nil {
 		w.stringListArg("from", s.From.Inputs)
 	}

@@ -48,6 +48,12 @@ type Job struct {
 	Notify []Notify `json:"notify,omitempty"` // receivers of the events of its runs
 	// OnRequest makes it a standing job without a schedule or trigger: only requests start its runs.
 	OnRequest bool `json:"on_request,omitempty"`
+	// Conda is the file of a conda environment, and Python asks for the packages of the project. The command line replaces either by the
+	// setup of the task; servers reject a job that still has one.
+	Conda  string `json:"conda,omitempty"`
+	Python bool   `json:"python,omitempty"`
+	// Trial means that it runs on a part of its data. Its outputs are reused, but its result never stands for that of the job.
+	Trial bool `json:"trial,omitempty"`
 	// Administrator means that a management token has submitted it. Servers with ACLs set it.
 	Administrator bool `json:"administrator,omitempty"`
 }
@@ -118,10 +124,12 @@ type Input struct {
 	Result string `json:"result,omitempty"`
 }
 
-// Parallelism limits the number of concurrent executions of a run. Exactly one field is set.
+// Parallelism limits the number of concurrent executions of a run. Either Constant or Coefficient is set.
 type Parallelism struct {
 	Constant    int     `json:"constant,omitempty"`    // in the whole cluster
 	Coefficient float64 `json:"coefficient,omitempty"` // times the number of eligible nodes, rounded down, at least 1
+	// Shared counts the executions of all stages that have the same partitions, as -j does.
+	Shared bool `json:"shared,omitempty"`
 }
 
 // Output is a directory that a task writes to.
@@ -283,3 +291,14 @@ type Notify struct {
 // DefaultReuseMeta is in the meta of a job that has reuse although it does not state it. The traces of its tasks note a TCP connection,
 // which makes it run again. Agents of 0.9.0 cannot read such traces, so other jobs do not get them.
 const DefaultReuseMeta = "sheaf.default_reuse"
+
+// SoftwareArgument returns "conda" or "python" if the job has one of them, or "".
+func (j *Job) SoftwareArgument() string {
+	switch {
+	case j.Conda != "":
+		return "conda"
+	case j.Python:
+		return "python"
+	}
+	return ""
+}

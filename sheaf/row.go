@@ -159,6 +159,8 @@ func (s *Split) Columns() []string {
 		return nil
 	case s.Rows != nil:
 		return s.Rows.Columns
+	case s.Sheet != nil:
+		return s.Sheet.Columns
 	case s.From != nil:
 		return s.From.Columns
 	case len(s.Sweep) > 0:
@@ -177,7 +179,7 @@ func (s *Split) Batched() bool {
 		return false
 	}
 	sized := s.BatchSize > 1 || s.MaxBytes > 0
-	if s.Rows != nil || len(s.Sweep) > 0 {
+	if s.HasRows() {
 		return sized || s.GroupBy != ""
 	}
 	return s.Each && sized

@@ -4,11 +4,13 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // HasRows reports whether each partition has the values of a row, also if the table has not been read yet.
 func (s *Split) HasRows() bool {
-	return s != nil && (s.Rows != nil || len(s.Sweep) > 0 || s.From != nil)
+	return s != nil && (s.Rows != nil || len(s.Sweep) > 0 || s.Sheet != nil || s.From != nil)
 }
 
 // IsFrom reports whether the partitions come from the job that writes an input.
@@ -80,4 +82,59 @@ func (in Input) RowFiles(columns, row []string) (paths []string, err error) {
 		}
 	}
 	return paths, nil
+}
+
+// DetachSheet returns the job as its tasks see it, without the input [SheetInput]. Its [Sheet] has that source instead.
+func (j *Job) DetachSheet() *Job {
+	i := slices.IndexFunc(j.Inputs, func(in Input) bool { return in.Name == SheetInput })
+	if i < 0 || j.Split == nil || j.Split.Sheet == nil {
+		return j
+	}
+	job, split, sheet := *j, *j.Split, *j.Split.Sheet
+	sheet.Source, split.Sheet, job.Split = j.Inputs[i].Source, &sheet, &split
+	job.Inputs = slices.Delete(slices.Clone(j.Inputs), i, i+1)
+	return &job
+}
+
+var rowVariable = lazy.Regexp(`SHEAF_ROW_(\w+)`)
+
+// NamedColumns returns the columns that jobs name, before their table is known, in alphabetical order. A column that only a variable names
+// has the spelling of that.
+func NamedColumns(jobs []*Job) (columns []string) {
+	var variables []string
+	add := func(reference string) bool {
+		if column, ok := ReferredColumn(reference); ok {
+			columns = append(columns, column)
+		}
+		return false
+	}
+	for _, j := range jobs {
+		if j.Split.GroupBy != "" {
+			columns = append(columns, j.Split.GroupBy)
+		}
+		for _, in := range j.Inputs {
+			refersTo(in.FileList(), add)
+		}
+		RefersToAny(&j.Task, add)
+		j.Task.eachText(func(text string) {
+			for _, m := range rowVariable.FindAllStringSubmatch(text, -1) {
+				variables = append(variables, m[1])
+			}
+		})
+	}
+	for _, name := range variables {
+		if !slices.ContainsFunc(columns, func(column string) bool { return VariableName(column) == name }) {
+			columns = append(columns, name)
+		}
+	}
+	slices.Sort(columns)
+	return slices.Compact(columns)
+}
+
+// Limited returns how many of n rows or partitions the split keeps.
+func (s *Split) Limited(n int) int {
+	if s.Limit > 0 {
+		return min(n, s.Limit)
+	}
+	return n
 }

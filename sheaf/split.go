@@ -36,8 +36,26 @@ type Split struct {
 
 	Listed *Listed `json:"listed,omitempty"` // with Rows: each row names a file of the inputs
 
+	Sheet *Sheet `json:"sheet,omitempty"` // like Rows, but another job writes the table
+
 	From *From `json:"from,omitempty"` // replaces all other settings
+
+	// Limit keeps only the first rows, combinations or partitions, for a trial.
+	Limit int `json:"limit,omitempty"`
 }
+
+// Sheet is a table in the result of another job. The job has that output as the input [SheetInput], which tasks do not see.
+type Sheet struct {
+	Path string `json:"path"` // below the output
+	// Columns are those that the job and its later stages use. A name that only a script's variable gives stands for the column with that
+	// variable.
+	Columns []string `json:"columns,omitempty"`
+	// Source replaces the input in the job that [Job.DetachSheet] returns.
+	Source string `json:"-"`
+}
+
+// SheetInput is the name of the input with a [Sheet].
+const SheetInput = "sheaf-rows"
 
 // From gives a job the partitions of the jobs that write some of its inputs. Those jobs are upstream of it, and it is downstream of them.
 // The fields after Inputs are copied from the upstream jobs when their file is read.

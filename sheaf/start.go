@@ -188,18 +188,22 @@ func (j *Job) usesParameter(name string) bool {
 }
 
 // Mentions reports whether the task's config, variables or files contain a word.
-func (t *Task) Mentions(word string) bool {
-	found := false
+func (t *Task) Mentions(word string) (found bool) {
+	t.eachText(func(s string) { found = found || strings.Contains(s, word) })
+	return found
+}
+
+// eachText calls visit for the strings of a task, and for the content of its files.
+func (t *Task) eachText(visit func(string)) {
 	task := *t
 	task.Files = slices.Clone(t.Files)
 	for i := range task.Files {
 		task.Files[i].Template = true // mapStrings skips other files
 	}
 	task.mapStrings("", func(_ string, _ stringKind, s string) string {
-		found = found || strings.Contains(s, word)
+		visit(s)
 		return s
 	})
-	return found
 }
 
 // sampleValue is a value that is valid in every text.

@@ -73,6 +73,10 @@ func (a *API) readJob(ctx context.Context, raw json.RawMessage, in InNamespace, 
 			WithField(fmt.Sprintf("inputs[%d].upload", i)).
 			WithHint("submit with `agent job run`, or replace source and upload by the URL that `agent input upload` prints")
 	}
+	if name := job.SoftwareArgument(); name != "" {
+		return nil, sheaf.Invalid.Errorf("%s needs the files of your project", name).WithField(name).
+			WithHint("submit with `agent job run`, or write a setup block")
+	}
 	if in.Namespace != "" && in.Namespace != state.AllNamespaces && job.Namespace == sheaf.DefaultNamespace {
 		job.Namespace = in.Namespace
 	}

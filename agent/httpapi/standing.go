@@ -156,8 +156,11 @@ func (a *API) readStanding(ctx context.Context, raw json.RawMessage, in InNamesp
 		}
 	}
 	if job.Split != nil && job.Split.Rows != nil {
-		return nil, sheaf.Unsupported.New("a standing job cannot have rows in this version").WithField("split.rows").
-			WithHint("use a sweep, or an input with a file for each row")
+		return nil, sheaf.Unsupported.New("a standing job cannot have rows of its own, which would never change").WithField("split.rows").
+			WithHint(`let another job copy the table to an output, and write rows = "job://JOB/OUTPUT/FILE"`)
+	}
+	if job.Trial {
+		return nil, sheaf.Invalid.New("a standing job cannot be a trial").WithField("trial").WithHint("leave it out")
 	}
 	job.Namespace = orDefault(job.Namespace)
 	return job, nil

@@ -65,6 +65,7 @@ func (t *runTable) add(spec *wire.RunSpec) (*execution.Run, error) {
 	if err := json.Unmarshal(spec.GetJobJson(), job); err != nil {
 		return nil, fmt.Errorf("read the job of run %s: %w", id, err)
 	}
+	job = job.DetachSheet()
 	if spec.GetLevel() < level.Defaults { // such a log cannot record the remedies
 		job.WaiveChecks()
 	}

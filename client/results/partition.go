@@ -3,6 +3,7 @@ package results
 import (
 	"bytes"
 	"context"
+	"io"
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/source"
@@ -28,20 +29,19 @@ func (x *result) partitionLines(ctx context.Context, partition int, refresh bool
 	if empty := output.Digest(nil); err != nil || bytes.Equal(loc.digest, empty[:]) {
 		return nil, err
 	}
+	if loc.share != "" {
+		r, err := x.readFromHome(ctx, loc, &wire.HomeInput{LinesOf: new(uint32(partition))})
+		if err != nil {
+			return nil, err
+		}
+		defer r.Close()
+		return io.ReadAll(io.LimitReader(r, 2*wire.MaxManifest))
+	}
 	encoded, err := x.readManifest(ctx, loc)
 	if err != nil {
 		return nil, err
 	}
-	if digest := output.Digest(encoded); !bytes.Equal(loc.digest, digest[:]) {
-		return nil, sheaf.Unavailable.Errorf("node %s has another output of partition %d than the committed one", loc.node, partition)
-	}
-	m, err := output.Decode(encoded)
-	for i := range m.Files {
-		f := &m.Files[i]
-		f.Object, f.Header = nil, ""
-		f.Parts = []sheaf.Part{{Partition: partition, Attempt: loc.attempt, Node: loc.node, Size: f.Size, SHA256: f.SHA256}}
-	}
-	return m.Encode(), err
+	return output.MergeOne(encoded, loc.digest, x.output, sheaf.Part{Partition: partition, Attempt: loc.attempt, Node: loc.node})
 }
 
 // readManifest reads the manifest of an output, here or on the node that has it.

@@ -127,6 +127,8 @@ func TestEachSplitFieldIsWatchedOrNot(t *testing.T) {
 		"Combine":      {Combine: &sheaf.Combine{Over: &sheaf.Over{Input: "in", Glob: "/*"}}},
 		"Rows":         {Rows: &sheaf.Rows{Columns: []string{"n"}}}, // each partition reads the whole input
 		"Sweep":        {Sweep: []sheaf.Parameter{{Name: "n"}}},     // likewise
+		"Sheet":        {Sheet: &sheaf.Sheet{Columns: []string{"n"}}},
+		"From":         {From: &sheaf.From{Columns: []string{"n"}}},
 	}
 	unwatched := map[string]sheaf.Split{
 		// These only arrange the files.
@@ -136,7 +138,7 @@ func TestEachSplitFieldIsWatchedOrNot(t *testing.T) {
 		"Quotes": {Quotes: sheaf.QuotesNone}, "Listed": {Listed: &sheaf.Listed{}},
 		"NoHeader": {NoHeader: true},
 		// Standing jobs cannot have it.
-		"From": {From: &sheaf.From{}},
+		"Limit": {Limit: 1},
 		// It acts through SkipDotfiles.
 		"TakesHidden": {TakesHidden: true},
 		// Stored digests include the files that it drops.

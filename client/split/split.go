@@ -6,6 +6,7 @@ package split
 
 import (
 	"context"
+	"errors"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -19,10 +20,25 @@ type Rows func(ctx context.Context, yield func(row []string) error) error
 // shards as its count. The rows of a job come from rows, or from the job itself if rows is nil. Errors are user errors, with their class,
 // or errors of the source.
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
+	job = job.DetachSheet()
 	if err := source.CheckInputs(ctx, job, sources); err != nil {
 		return shard.Stats{}, err
 	}
-	return listChecked(ctx, job, rows, sources, sink)
+	if job.Split == nil || job.Split.Limit == 0 || job.Split.HasRows() {
+		return listChecked(ctx, job, rows, sources, sink)
+	}
+	var first shard.Stats
+	all, err := listChecked(ctx, job, rows, sources, func(v *shard.View) error {
+		if v.Index >= job.Split.Limit {
+			return shard.ErrEnough
+		}
+		first.Add(v)
+		return sink(v)
+	})
+	if errors.Is(err, shard.ErrEnough) {
+		return first, nil
+	}
+	return all, err
 }
 
 // listChecked is List for inputs that have passed their check.

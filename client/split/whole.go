@@ -33,8 +33,9 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		return shard.Stats{}, sheaf.Invalid.New("the partitions of this job are those of an earlier one").WithField("split.from").
 			WithHint("run that one first")
 	}
-	if rows == nil || len(job.Split.Sweep) > 0 {
-		rows = jobRows(job.Split)
+	rows, err := selectRows(ctx, job.Split, rows, sources)
+	if err != nil {
+		return shard.Stats{}, err
 	}
 	common := *job
 	common.Inputs = slices.DeleteFunc(slices.Clone(job.Inputs), job.IsPerSample)
@@ -87,25 +88,6 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		return batches.stats, nil
 	}
 	return wholeStats(stats, v, batches.stats.Partitions), nil
-}
-
-// jobRows returns the rows that a split has itself, or the combinations of its sweep.
-func jobRows(s *sheaf.Split) Rows {
-	return func(_ context.Context, yield func([]string) error) error {
-		if len(s.Sweep) > 0 {
-			sweep, err := shard.NewSweep(s.Sweep)
-			if err != nil {
-				return err
-			}
-			return sweep.Each(yield)
-		}
-		for _, row := range s.Rows.Values {
-			if err := yield(row); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 }
 
 // wholeShard returns the shard of a partition that reads all inputs. It lists them only if the job may reuse results,

@@ -13,7 +13,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/execution/local"
 	"github.com/sheaf-run/agent/command/run/feed"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/command/term/exit"
 )
@@ -70,7 +69,7 @@ func run(ctx context.Context, env target.Env, req *request.Request, kind target.
 	if err := req.Resume.ListObjects(ctx); err != nil {
 		return err
 	}
-	tools, err := software.Load(env.UI, req)
+	tools, err := loadSoftware(env.UI, req)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,9 @@ import (
 
 // adapt applies the flags, the style and the traits of the target to the jobs.
 func (r *Runner) adapt(jobs []*sheaf.Job) error {
+	if err := r.applyLimit(jobs); err != nil {
+		return err
+	}
 	namespace := r.selectNamespace(jobs[0])
 	for _, job := range jobs {
 		job.Namespace = namespace
@@ -27,7 +30,7 @@ func (r *Runner) adapt(jobs []*sheaf.Job) error {
 			r.Builder.WarnRowPaths(job)
 		}
 		if r.Jobs > 0 && !r.hasShell() { // the shell limits all jobs together
-			job.Parallelism = &sheaf.Parallelism{Constant: r.Jobs}
+			r.shareParallelism(job, jobs)
 		}
 		if job.Task.Worker != nil && r.On.Standing && r.ownsRuns() { // clients of 0.9.0 pass workers on if the meta is equal
 			setMeta(job, localexec.InvocationMeta, rand.Text())

@@ -33,7 +33,7 @@ type Runner struct {
 	Dir             string         // -o, unless that is a bucket
 	Bucket          *bucket.Prefix // may be nil
 	Only, Secrets   []string
-	Jobs            int // -j, or 0
+	Jobs, Limit     int // -j and -limit, or 0
 	ID              string
 	Timeout         time.Duration
 	Detach, Hold    bool
@@ -55,7 +55,7 @@ func (r *Runner) ConfigureBuilder() {
 // Load reads the jobs of File, for a command that has no flags to override them.
 func (r *Runner) Load(ctx context.Context) ([]*sheaf.Job, error) {
 	r.ConfigureBuilder()
-	r.Builder.LinkEnvironments = r.hasShell()
+	r.Builder.LinkEnvironments, r.Builder.Local = r.hasShell(), r.On.Local
 	return r.Builder.LoadAll(ctx, r.File, r.Style.ShellDefaults)
 }
 

@@ -170,7 +170,7 @@ func (s *session) finish(ctx context.Context, runs []sheaf.RunSummary) error {
 	endErr := s.conn.NoteEnd()
 	endErr = errors.Join(endErr, s.keepOutputs(ctx, runs))
 	err := s.layout.finish(ctx, runs)
-	if s.keepsRuns() && ctx.Err() == nil {
+	if s.keepsRuns() && ctx.Err() == nil && s.Limit == 0 {
 		endErr = errors.Join(endErr, s.pipeline.PruneEarlierRuns(context.WithoutCancel(ctx), s.all))
 	}
 	if endErr == nil {

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"encoding/binary"
@@ -107,4 +108,20 @@ func (m Manifest) Content() uint64 {
 	}
 	sum := sha256.Sum256(b)
 	return max(1, binary.BigEndian.Uint64(sum[:]))
+}
+
+// MergeOne returns the lines that a merge of one attempt alone would have for an output. It checks the attempt's manifest by its digest.
+func MergeOne(encoded, digest []byte, output string, attempt sheaf.Part) ([]byte, error) {
+	if found := Digest(encoded); !bytes.Equal(digest, found[:]) {
+		return nil, sheaf.Unavailable.Errorf("node %s has another output of partition %d than the committed one", attempt.Node,
+			attempt.Partition)
+	}
+	m, err := Decode(encoded)
+	m.Files = slices.DeleteFunc(m.Files, func(f sheaf.File) bool { return f.Output != output })
+	for i := range m.Files {
+		f := &m.Files[i]
+		attempt.Size, attempt.SHA256 = f.Size, f.SHA256
+		f.Object, f.Header, f.Parts = nil, "", []sheaf.Part{attempt}
+	}
+	return m.Encode(), err
 }

@@ -37,6 +37,7 @@ type Options struct {
 	NoHeader         bool // the first row has values; the columns are called 1, 2 and so on
 	HasHeader        bool // a file of any name has names in its first row
 	Null             bool // values end with NUL bytes, not with lines
+	AllowEmpty       bool // there need be no row
 
 	// NullFlag is the caller's flag for Null, which errors suggest. It is empty if there is none.
 	NullFlag string
@@ -79,7 +80,7 @@ func Read(ctx context.Context, name string, in io.Reader, o Options) (*Table, er
 	if err != nil {
 		return nil, err
 	}
-	if r.out.Count == 0 {
+	if r.out.Count == 0 && !o.AllowEmpty {
 		return nil, r.invalid(0, "has no rows", "add at least one")
 	}
 	r.flush()
@@ -361,4 +362,24 @@ func (t *Table) CheckJob(job *sheaf.Job) error {
 		return slices.Contains(used, name) || sheaf.RefersTo(&job.Task, sheaf.RowReference(name)) ||
 			sheaf.RefersTo(&job.Task, sheaf.FirstReference(name))
 	})
+}
+
+// Select returns the positions of columns. A name in the spelling of a variable also finds the one column with that variable.
+func (t *Table) Select(names []string) (positions []int, err error) {
+	if t.Rows.Count == 0 {
+		return nil, nil
+	}
+	columns := t.Rows.Columns
+	shared := sheaf.SharedVariables(columns)
+	for _, name := range names {
+		i := slices.Index(columns, name)
+		if i < 0 && shared[sheaf.RowVariable(name)] == nil {
+			i = slices.IndexFunc(columns, func(column string) bool { return sheaf.VariableName(column) == name })
+		}
+		if i < 0 {
+			return nil, invalid(t.Rows.File, 0, fmt.Sprintf("has no column %q", name), fmt.Sprintf("its columns are %.40q", columns))
+		}
+		positions = append(positions, i)
+	}
+	return positions, t.CheckUsed(func(column int) bool { return slices.Contains(positions, column) })
 }

@@ -28,7 +28,7 @@ func checkValues(s *sheaf.Split) error {
 		{"combine", s.Combine != nil},
 		{"each", s.Each},
 		{"records", s.Records != ""},
-		{"rows", s.Rows != nil && name != "rows"},
+		{"rows", (s.Rows != nil || s.Sheet != nil) && name != "rows" || s.Rows != nil && s.Sheet != nil},
 		{"from", s.From != nil && name != "from"},
 		{"batch_size", s.From != nil && s.BatchSize > 1},
 		{"max_bytes", s.From != nil && s.MaxBytes != 0},

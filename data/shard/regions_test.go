@@ -48,11 +48,12 @@ func TestCheckRegions(t *testing.T) {
 func TestSplitSettingsOverRegions(t *testing.T) {
 	decided := map[string]bool{}
 	for _, fields := range []string{
-		"Glob GroupBy Partitions",        // RegionWarnings
-		"Combine Rows Sweep Listed From", // rejected at submission
-		"BasePath AllowEmpty",            // ListingJob, CheckRegions
-		"BatchSize MaxBytes Stable",      // limits, which still hold
-		"TakesHidden NoHeader",           // as SkipHidden and Header
+		"Glob GroupBy Partitions",              // RegionWarnings
+		"Combine Rows Sweep Listed From Sheet", // rejected at submission
+		"Limit",                                // cuts the listing of each region
+		"BasePath AllowEmpty",                  // ListingJob, CheckRegions
+		"BatchSize MaxBytes Stable",            // limits, which still hold
+		"TakesHidden NoHeader",                 // as SkipHidden and Header
 		"Match GroupRest Each Records Header Separator Quotes Stdin SkipHidden SkipDotfiles", // apply to each file separately
 	} {
 		for name := range strings.FieldsSeq(fields) {

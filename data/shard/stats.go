@@ -1,5 +1,7 @@
 package shard
 
+import "errors"
+
 // Stats summarizes a split.
 type Stats struct {
 	Partitions int
@@ -21,3 +23,6 @@ func (s *Stats) Add(v *View) {
 	s.Atoms += int64(len(v.Atoms))
 	s.Bytes += v.Bytes
 }
+
+// ErrEnough ends a listing that has reached the limit of its split.
+var ErrEnough = errors.New("the split has reached its limit")

@@ -73,9 +73,9 @@ var current = edition{dir: ".", setups: pageSetups, builds: builds, copies: copi
 
 func (e edition) path(file string) string { return filepath.Join(e.dir, file) }
 
-// hasOwnTest reports whether a page is left to another test: one of this package, or of e2e/python, kubernetes or pools.
+// hasOwnTest reports whether a page is left to another test: one of this package, or of e2e/python, pipelines, kubernetes or pools.
 func hasOwnTest(file string) bool {
-	return slices.Contains([]string{guideFile, regionsFile, ownCAFile, recipesFile}, file) ||
+	return slices.Contains([]string{guideFile, regionsFile, ownCAFile, recipesFile, examplesDir + "samples/README.md"}, file) ||
 		slices.Contains([]string{"python.md", "pods.md", "kubernetes.md"}, filepath.Base(file))
 }
 

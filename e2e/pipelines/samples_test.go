@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -199,5 +200,138 @@ func TestIntermediateReadWhole(t *testing.T) {
 	p.write("reads/a", "a\n")
 	if out := p.run("state", 3, "run", "p.hcl"); !strings.Contains(out, "written by both partitions") {
 		t.Errorf("got\n%s\nwant a conflict", out)
+	}
+}
+
+// TestLimit: the full run reuses a trial, and a trial leaves what the full run has made.
+func TestLimit(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("p.hcl", stages)
+	p.write("samples.csv", "sample,file,extra,group\na,a,,g\nb,b,,g\n")
+	p.write("reads/a", "a\n")
+	p.run("state", 0, "run", "p.hcl", "-limit", "1", "-o", "out")
+	p.wantRan("a trial, which does not miss the file of b", allStages("a")...)
+	p.write("reads/b", "b\n")
+	p.run("state", 0, "run", "p.hcl", "-o", "out")
+	p.wantRan("the full run", allStages("b")...)
+	p.run("state", 0, "run", "p.hcl", "-limit", "1")
+	p.ran()
+	p.run("state", 0, "run", "p.hcl", "-o", "out")
+	p.wantRan("after another trial")
+	p.run("state", 2, "run", "p.hcl", "-limit", "1", "-rerun")
+}
+
+// TestTrialOnCluster: a trial uploads only its files, and no other job takes it for the result.
+func TestTrialOnCluster(t *testing.T) {
+	t.Parallel()
+	a, dir := harness.StartDev(t), t.TempDir()
+	for name, text := range map[string]string{"in/a": "a\n", "in/b": "b\n", "in/c": "c\n", "first.hcl": `job "first" {
+  reuse = true
+  keep  = 1
+  input "in" { source = "in" }
+  split { glob = "*" }
+  shell = "cp in/* o/"
+  output "o" {}
+}`, "second.hcl": `job "second" {
+  input "i" { source = "job://first/o" }
+  shell = "cat i/*"
+}`} {
+		harness.WriteFile(t, filepath.Join(dir, name), text)
+	}
+	a.MustRun("job", "run", "-upload", filepath.Join(dir, "first.hcl"))
+	harness.WriteFile(t, filepath.Join(dir, "in/id_rsa"), "an upload of this file is rejected")
+	a.MustRun("job", "run", "-upload", "-limit", "2", "-o", filepath.Join(dir, "out"), filepath.Join(dir, "first.hcl"))
+	if got, _ := filepath.Glob(filepath.Join(dir, "out/outputs/o/*")); len(got) != 2 {
+		t.Errorf("got %q, want two files", got)
+	}
+	a.MustRun("job", "run", "-o", filepath.Join(dir, "second"), filepath.Join(dir, "second.hcl"))
+	if got := harness.ReadFile(t, dir, "second/stdout"); got != "a\nb\nc\n" {
+		t.Errorf("got %q, want the whole result", got)
+	}
+}
+
+// sheetStages takes its rows from a job, which drops some.
+const sheetStages = `
+job "qc" {
+  input "sheet" { source = "sheet" }
+  shell = "sed /bad/d sheet/all.csv > passed/samples.csv"
+  output "passed" {}
+  %s
+}
+job "first" {
+  reuse = true
+  input "reads" {
+    source = "reads"
+    files  = ["${row.file}"]
+  }
+  split { rows = "job://qc/passed/samples.csv" }
+  shell = "cat reads/* > o/text; ls >> o/text"
+  output "o" { intermediate = true }
+}
+job "second" {
+  reuse = true
+  input "i" { source = "job://first/o" }
+  split { from = "i" }
+  shell = "echo $SHEAF_ROW_GROUP $(cat i/text) > o/${row.sample}"
+  output "o" {}
+}
+`
+
+// TestRowsOfAJob: the columns are found by name, also those that only a later stage uses, and tasks do not see the table.
+func TestRowsOfAJob(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("p.hcl", fmt.Sprintf(sheetStages, ""))
+	p.write("reads/1", "one\n")
+	p.write("sheet/all.csv", "\ufeffnote;group;file;sample\r\n;g;1;a\r\nbad;g;2;b\r\n")
+	p.run("state", 0, "run", "p.hcl", "-o", "out")
+	if got, want := p.tree("out/second/o"), "g one o reads\n"; got["a"] != want || got["b"] != "" {
+		t.Errorf("got %q, want only a with %q", got, want)
+	}
+	for sheet, want := range map[string]string{"file,group\n1,g\n": `has no column "sample"`, "sample,file,group\na,2,g\n": "row 1 (",
+		"sample,file,group\nbad,1,g\n": "has no rows"} {
+		p.write("sheet/all.csv", sheet)
+		if out := p.run("state", 3, "run", "p.hcl"); !strings.Contains(out, want) {
+			t.Errorf("got\n%s\nwant %q", out, want)
+		}
+	}
+}
+
+// TestStandingStages: a column reaches the last stage, although all files before it are the same.
+func TestStandingStages(t *testing.T) {
+	t.Parallel()
+	a, dir := harness.StartDev(t), harness.TempDir(t)
+	harness.WriteFile(t, filepath.Join(dir, "p.hcl"), fmt.Sprintf(sheetStages, "on_request = true"))
+	harness.WriteFile(t, filepath.Join(dir, "reads/1"), "one\n")
+	for _, group := range []string{"g", "h"} {
+		harness.WriteFile(t, filepath.Join(dir, "sheet/all.csv"), "sample,file,group\na,1,"+group+"\n")
+		if group == "g" {
+			a.MustRun("job", "run", filepath.Join(dir, "p.hcl"))
+		}
+		a.MustRun("standing", "start", "qc")
+		harness.WaitFor(t, "the last stage has the group "+group, func() bool {
+			out := filepath.Join(t.TempDir(), "out")
+			return a.Run("job", "results", "second", "-o", out).Code == 0 && strings.HasPrefix(harness.ReadFile(t, out, "outputs/o/a"), group)
+		})
+	}
+}
+
+// TestParallelismOfAllStages: -j counts the tasks of all stages.
+func TestParallelismOfAllStages(t *testing.T) {
+	t.Parallel()
+	a, dir := harness.StartDev(t), t.TempDir()
+	const task = `shell = "date +%s%N > o/${row.n}; sleep 0.1; date +%s%N >> o/${row.n}"` + "\n output \"o\" {}\n}\n"
+	harness.WriteFile(t, filepath.Join(dir, "p.hcl"), "job \"a\" {\n split { sweep = { n = [1, 2, 3, 4] } }\n"+task+
+		"job \"b\" {\n input \"i\" { source = \"job://a/o\" }\n split { from = \"i\" }\n"+task)
+	a.MustRun("job", "run", "-j", "1", "-o", filepath.Join(dir, "out"), filepath.Join(dir, "p.hcl"))
+	files, _ := filepath.Glob(filepath.Join(dir, "out/*/o/*"))
+	var tasks []string
+	for _, name := range files {
+		tasks = append(tasks, harness.ReadFile(t, name))
+	}
+	slices.Sort(tasks)
+	if times := strings.Fields(strings.Join(tasks, "")); len(times) != 16 || !slices.IsSorted(times) {
+		t.Errorf("got the starts and ends %q, want eight tasks, one at a time", times)
 	}
 }

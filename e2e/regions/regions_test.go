@@ -21,6 +21,7 @@ func TestRegions(t *testing.T) {
 		{"a run over regions", runOverRegions, true},
 		{"a schedule over regions", standingOverRegions, false},
 		{"files of several regions", filesOverRegions, false},
+		{"samples in several regions", samplesOverRegions, false},
 		{"large outputs in another region", largeOutputsElsewhere, false},
 		{"workers in another region", workersElsewhere, false},
 		{"warnings of another region", warningsFromElsewhere, false},

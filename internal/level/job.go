@@ -13,6 +13,12 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 	switch {
 	case j.IsDownstream():
 		return Samples, "splits with from"
+	case j.Trial || j.Split != nil && j.Split.Limit > 0:
+		return Samples, "runs with -limit"
+	case j.Split != nil && j.Split.Sheet != nil:
+		return Samples, "rows from the result of a job"
+	case j.Parallelism != nil && j.Parallelism.Shared:
+		return Samples, "limits for all stages"
 	case j.HasSamples():
 		return Samples, "inputs with files"
 	case slices.ContainsFunc(j.Results(), func(o sheaf.Output) bool { return o.AllowEmpty || o.NeedsFiles || o.Intermediate }):

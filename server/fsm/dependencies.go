@@ -16,7 +16,7 @@ func (s *step) resolveAfter(r *state.Run) error {
 	for i, name := range r.Job.After {
 		dependency := s.Peek(sheaf.RunID(name))
 		if dependency == nil || dependency.Job.Namespace != r.Job.Namespace {
-			dependency = s.LatestRunAt(s.Level(), r.Job.Namespace, name)
+			dependency = s.LatestWholeRun(s.Level(), r.Job.Namespace, name)
 		}
 		if dependency == nil {
 			return sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to come after", name, r.Job.Namespace).

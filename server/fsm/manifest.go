@@ -198,7 +198,7 @@ func (s *step) sealDraft(r *state.RunTxn, k *wire.ManifestSeal) error {
 	if r.Job.Split == nil && int(parts) != r.Job.Count {
 		return sheaf.Invalid.Errorf("the manifest of run %s has %d partitions, and its count is %d", k.Run, parts, r.Job.Count)
 	}
-	if s := r.Job.Split; s != nil && s.Rows != nil && r.Share == nil && !s.Batched() && int(parts) != s.Rows.Count {
+	if s := r.Job.Split; s != nil && s.Rows != nil && r.Share == nil && !s.Batched() && int(parts) != s.Limited(s.Rows.Count) {
 		return sheaf.Invalid.Errorf("the manifest of run %s has %d partitions, and its table has %d rows", k.Run, parts, s.Rows.Count)
 	}
 	for _, id := range r.Stage.Upstream {

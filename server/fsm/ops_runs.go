@@ -59,6 +59,9 @@ func (s *step) spareParallelism(r *state.RunTxn) int {
 	if bound == 0 {
 		return sheaf.MaxPartitions
 	}
+	for _, other := range s.SharingLimit(r.Run) {
+		bound -= s.Run(other.ID).InFlight()
+	}
 	return max(0, bound-r.InFlight())
 }
 

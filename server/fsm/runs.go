@@ -87,7 +87,7 @@ func (s *step) registerJob(c *RegisterJob) error {
 	if err := s.resolveInputs(r); err != nil {
 		return err
 	}
-	if job.IsDownstream() {
+	if job.IsDownstream() && r.Share == nil { // the home releases the partitions of a share
 		if err := s.joinStages(r); err != nil {
 			return err
 		}

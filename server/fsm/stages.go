@@ -23,7 +23,7 @@ func (s *step) joinStages(r *state.Run) error {
 		}
 		up := s.Peek(sheaf.RunID(id))
 		first := cmp.Or(up.Stage.First, up.ID)
-		if up.Spread != nil || up.Share != nil || up.Nodes != nil || up.Job.Split.HasRows() && up.Job.Split.Batched() ||
+		if up.Share != nil || up.Nodes != nil || up.Job.Split.HasRows() && up.Job.Split.Batched() ||
 			!slices.ContainsFunc(up.Job.Outputs, func(o sheaf.Output) bool { return o.Name == output }) ||
 			r.IsDownstream() && r.Stage.First != first {
 			return sheaf.Invalid.Errorf("the job cannot have the partitions of run %s", id).WithField("split.from").
@@ -31,8 +31,8 @@ func (s *step) joinStages(r *state.Run) error {
 		}
 		r.Stage.Upstream, r.Stage.First, r.Stage.Depth = append(r.Stage.Upstream, up.ID), first, max(r.Stage.Depth, up.Stage.Depth+1)
 	}
-	if r.Job.IsDownstream() && (!r.IsDownstream() || r.Job.Multiregion != nil) {
-		return sheaf.Invalid.New("from needs the output of a job in this region").WithField("split.from")
+	if !r.IsDownstream() {
+		return sheaf.Invalid.New("from needs the output of a job").WithField("split.from")
 	}
 	r.WaitsFor = slices.DeleteFunc(r.WaitsFor, func(id sheaf.RunID) bool {
 		return slices.Contains(r.Stage.Upstream, id) && !slices.Contains(whole, id)

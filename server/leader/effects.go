@@ -134,6 +134,9 @@ func (t *Term) reconcileRun(r *state.Run) {
 	}
 	t.Conflicts.RunChanged(r)
 	t.retention.RunChanged(r)
+	for _, other := range t.Snapshot().SharingLimit(r) {
+		t.Evaluator.Enqueue(other, other.Need(t.Clock.NowMs()))
+	}
 	if r.Status.Terminal() {
 		t.Triggers.RunEnded(r)
 		t.Broker.Forget(r.ID)

@@ -90,14 +90,19 @@ func (p *Poller) surveyPinned(
 			matched += reply.Matched[i]
 		}
 	}
-	if matched == 0 && job.Split != nil && !job.Split.AllowEmpty {
+	if matched == 0 && job.Split != nil && !job.Split.AllowEmpty && !job.IsDownstream() {
 		result.notReady = "no file matches the split yet"
 	}
 	return result, nil
 }
 
 // withInherited mixes the values that a job takes from an input into the digest of its files, so that two days with equal files differ.
+// A later stage takes its rows from the run upstream, and they may have changed although the files have not.
 func withInherited(digest []byte, job *sheaf.Job, input string) []byte {
+	if i := slices.IndexFunc(job.Inputs, func(in sheaf.Input) bool { return in.Name == input }); job.Split.IsFrom(input) {
+		sum := sha256.Sum256(fmt.Appendf(nil, "%x %s", digest, job.Inputs[i].Source))
+		digest = sum[:]
+	}
 	for _, p := range job.Parameters {
 		if p.From == input {
 			sum := sha256.Sum256(fmt.Appendf(nil, "%x %s=%s", digest, p.Name, *p.Value))

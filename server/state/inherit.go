@@ -69,7 +69,7 @@ func (s *Snapshot) Inherit(job *sheaf.Job) (*sheaf.Job, error) {
 
 func (s *Snapshot) resultWithValues(name string, job *sheaf.Job, input string) *Run {
 	for r := range s.NewestRuns(job.Namespace, name) {
-		if r.Complete() && r.HasValuesFor(job, input) {
+		if r.Complete() && !r.Job.Trial && r.HasValuesFor(job, input) {
 			return r
 		}
 	}

@@ -78,7 +78,7 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 	for _, name := range job.After {
 		dependency := s.Run(sheaf.RunID(name))
 		if dependency == nil || dependency.Job.Namespace != job.Namespace {
-			dependency = s.LatestRun(job.Namespace, name)
+			dependency = s.LatestWholeRun(level.Newest, job.Namespace, name)
 		}
 		if dependency != nil {
 			after = append(after, dependency)
@@ -143,6 +143,9 @@ func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run, logLeve
 	var latest *Run
 	for row := it.Next(); row != nil; row = it.Next() {
 		r := row.(*Run)
+		if r.Job.Trial {
+			continue
+		}
 		if r.CompleteAt(logLevel) {
 			return latestDated(r, it, logLevel), nil
 		}
@@ -167,7 +170,7 @@ func latestDated(newest *Run, earlier memdb.ResultIterator, logLevel uint32) *Ru
 		return newest
 	}
 	for row := earlier.Next(); row != nil; row = earlier.Next() {
-		if r := row.(*Run); r.CompleteAt(logLevel) && r.submission().HasLaterDate(newest.submission()) {
+		if r := row.(*Run); r.CompleteAt(logLevel) && !r.Job.Trial && r.submission().HasLaterDate(newest.submission()) {
 			newest = r
 		}
 	}
@@ -203,7 +206,7 @@ func (s *Snapshot) CheckNewestRuns(job *sheaf.Job) error {
 			if r.ID == read.ID {
 				break
 			}
-			if r.Status == sheaf.RunFailed && r.Share == nil && !read.submission().HasLaterDate(r.submission()) {
+			if r.Status == sheaf.RunFailed && r.Share == nil && !r.Job.Trial && !read.submission().HasLaterDate(r.submission()) {
 				return sheaf.Invalid.Errorf("the newest run of job %q, %s, has failed, so this job would read an older result", name, r.ID).
 					WithField(fmt.Sprintf("inputs[%d].source", i)).
 					WithHintf("repair that run, or read the older one by its ID: %s", sheaf.ResultURL(string(read.ID), output))

@@ -7,7 +7,7 @@ import "github.com/sheaf-run/agent/sheaf"
 func (s *Snapshot) Keep(namespace, name string) int {
 	keep, since := 0, uint64(0)
 	for r := range s.RunsOfJob(namespace, name) { // oldest first
-		if r.Share == nil {
+		if r.Share == nil && !r.Job.Trial {
 			keep, since = r.Job.Keep, r.Created
 		}
 	}

@@ -36,7 +36,7 @@ func (d *SliceReader) Table(name string) *SliceTable {
 	}
 	d.tables[name] = &SliceTable{}
 	for r := range d.view.RunsOfJob(d.namespace, name) {
-		if r.Share != nil {
+		if r.Share != nil || r.Job.Trial {
 			continue
 		}
 		reads := d.followedReads(r)

@@ -56,15 +56,20 @@ func (v *view) RunsOfJob(namespace, name string) iter.Seq[*Run] {
 	return scan[*Run](v, tableRuns, byJob, jobKey(namespace, name))
 }
 
-// LatestRun returns the newest run of a job that belongs to this region, or nil. The state machine must use [view.LatestRunAt].
+// LatestRun returns the newest run of a job that belongs to this region, or nil.
 func (v *view) LatestRun(namespace, name string) *Run {
-	return v.LatestRunAt(level.Newest, namespace, name)
+	for r := range v.NewestRuns(namespace, name) {
+		if r.Share == nil {
+			return r
+		}
+	}
+	return nil
 }
 
-// LatestRunAt is like [view.LatestRun] at a level of the log. Earlier servers count the shares of other regions too.
-func (v *view) LatestRunAt(logLevel uint32, namespace, name string) *Run {
+// LatestWholeRun is like [view.LatestRun] without trials, at a level of the log. Earlier servers count the shares of other regions too.
+func (v *view) LatestWholeRun(logLevel uint32, namespace, name string) *Run {
 	for r := range v.NewestRuns(namespace, name) {
-		if r.Share == nil || logLevel < level.Shares {
+		if (r.Share == nil || logLevel < level.Shares) && !r.Job.Trial {
 			return r
 		}
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"github.com/zeebo/xxh3"
@@ -109,4 +110,17 @@ func (s *Snapshot) PinnedUpstream(job *sheaf.Job) (upstream []sheaf.RunID, err e
 		}
 	}
 	return upstream, err
+}
+
+// SharingLimit returns the other unfinished stages whose executions count towards the parallelism of a run.
+func (v *view) SharingLimit(r *Run) (others []*Run) {
+	if p := r.Job.Parallelism; p == nil || !p.Shared || r.Adjustments.Parallelism != nil {
+		return nil
+	}
+	for x := range scan[*Run](v, tableRuns, byLive, nil) {
+		if x.ID != r.ID && cmp.Or(x.Stage.First, x.ID) == cmp.Or(r.Stage.First, r.ID) {
+			others = append(others, x)
+		}
+	}
+	return others
 }

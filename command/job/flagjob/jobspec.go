@@ -105,17 +105,30 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 			return nil, exit.Usagef("%v", err)
 		}
 	}
-	for _, job := range jobs {
+	if err := eachJob(jobs, func(job *sheaf.Job) error { return b.readJobFiles(ctx, job, src, opts) }); err != nil {
+		return nil, err
+	}
+	return jobs, eachJob(jobs, func(job *sheaf.Job) error { // the scripts of later stages name columns too
 		jobspec.Inherit(job, jobs)
-		err := b.readJobFiles(ctx, job, src, opts)
+		if err := jobspec.CheckLocal(job, opts.Drivers); err != nil {
+			return FormatDiagnostics(err)
+		}
+		return b.loadTable(ctx, job, src.Dir, opts.Drivers)
+	})
+}
+
+// eachJob calls do until it fails. If there are several jobs, the error names its own.
+func eachJob(jobs []*sheaf.Job, do func(*sheaf.Job) error) error {
+	for _, job := range jobs {
+		err := do(job)
 		if err != nil && len(jobs) > 1 {
 			err = exit.Errorf(exit.Code(err), "job %q: %s", job.Name, phrase.WithHint(err))
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return jobs, nil
+	return nil
 }
 
 func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) (*jobfiles.Dir, error) {
@@ -143,13 +156,10 @@ func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.
 			}
 		}
 	}
-	if err == nil {
-		err = jobspec.CheckLocal(job, opts.Drivers)
-	}
 	if err != nil {
 		return FormatDiagnostics(err)
 	}
-	return b.loadTable(ctx, job, src.Dir, opts.Drivers)
+	return b.addSoftware(job, src.Dir)
 }
 
 // isUnknownDriver reports whether parsing failed because the driver is not built in.

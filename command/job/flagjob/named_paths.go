@@ -27,7 +27,7 @@ func (b *Builder) CheckNamedPaths(jobs []*sheaf.Job) error {
 		if job.Split != nil && job.Split.Rows != nil {
 			if writer, out := b.resultOf(jobs, job.Split.Rows.File); writer != nil {
 				return exit.Usagef("job %q would take its rows from the previous run: %q is written by job %q, after the rows are read\n"+
-					"split an input with source = \"job://%s/%s\" instead, or run this job afterwards from a file of its own",
+					"write rows = \"job://%s/%s/FILE\"",
 					job.Name, job.Split.Rows.File, writer.Name, writer.Name, out)
 			}
 		}

@@ -1,4 +1,4 @@
-// Package software prepares the packages that -python and -conda give to the tasks.
+// Package software prepares the packages that -python and -conda, or python and conda in a jobspec, give to the tasks.
 package software
 
 import (
@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -27,6 +26,7 @@ type Environment struct {
 	// Unsent names the variables that the installer would inherit on this machine, and that it does not get.
 	Unsent []string
 
+	dir      string // of the Python project
 	setup    *sheaf.Setup
 	files    []sheaf.JobFile
 	paths    []string // of those files or of the image, on this machine
@@ -34,54 +34,64 @@ type Environment struct {
 	settings []string // NAME=DIGEST of the variables that the installer inherits
 }
 
-// Load reads the files of the preset that a request names.
-func Load(ui *output.UI, req *request.Request) (*Environment, error) {
-	switch {
-	case req.Image.Archive != "":
-		return &Environment{paths: []string{req.Image.Archive}}, nil
-	case req.Image.IsSet():
-		return new(Environment), nil
-	case !req.Software.IsSet():
-		suggestPreset(ui, req)
-		return new(Environment), nil
-	}
+// Choice is a preset that a command line or a job asks for.
+type Choice struct {
+	Name    string // of the flag or the argument, for messages
+	Conda   string // the file of an environment; "" means Python
+	Dir     string // of the Python project
+	Command []string
+	With    []string // paths that travel with the tasks; one may be the installer
+
+	Env      map[string]string // of -env
+	Forwards []string          // the names of the caller's variables that -env passes on
+
+	IsLocal  bool // the tasks run on this machine
+	Inherits bool // they have all variables of the caller
+	OnCopies bool // they do not see its files
+}
+
+// OfArchive returns the environment of an image in a file.
+func OfArchive(path string) *Environment { return &Environment{paths: []string{path}} }
+
+// Load reads the files of a preset.
+func Load(ui *output.UI, c Choice) (*Environment, error) {
 	e := new(Environment)
-	p, err := findPreset(req)
+	p, err := findPreset(c)
 	if err == nil {
-		err = e.exportVariables(req, p)
+		err = e.exportVariables(c, p)
 	}
 	if err == nil {
-		err = e.readFiles(req, p)
+		err = e.readFiles(c, p)
 	}
 	if err != nil {
-		return nil, exit.Usagef("%s: %s", req.Software.Flag(), phrase.WithHint(err))
+		return nil, exit.Usagef("%s: %s", c.Name, phrase.WithHint(err))
 	}
-	reportPreset(ui, req, p)
+	reportPreset(ui, c, p)
 	return e, nil
 }
 
-func findPreset(req *request.Request) (*Preset, error) {
-	if req.Software.Python {
-		return Python(".", req.Command)
+func findPreset(c Choice) (*Preset, error) {
+	if c.Conda == "" {
+		return Python(c.Dir, c.Command)
 	}
-	return Conda(userfile.ExpandHome(req.Software.Conda))
+	return Conda(c.Conda)
 }
 
 // readFiles reads the files of a preset. The installer may be among the paths of -with.
-func (e *Environment) readFiles(req *request.Request, p *Preset) error {
+func (e *Environment) readFiles(c Choice, p *Preset) error {
 	var installer string
-	for _, path := range req.Resume.Shared() {
+	for _, path := range c.With {
 		info, err := os.Stat(path)
 		if err == nil && !info.IsDir() && filepath.Base(path) == p.Installer {
 			installer = path
 		}
 	}
-	command, err := p.Command(installer, req.On.Local)
+	command, err := p.Command(installer, c.IsLocal)
 	if err != nil {
 		return err
 	}
 	e.setup = &sheaf.Setup{Command: command}
-	e.Imported, e.sources = p.Imported, p.Sources
+	e.Imported, e.sources, e.dir = p.Imported, p.Sources, c.Dir
 	left := int64(maxSetupBytes)
 	for _, file := range p.Files {
 		if file.From != "" {
@@ -114,9 +124,10 @@ func (e *Environment) Apply(job *sheaf.Job) {
 		return
 	}
 	job.Task.Setup = e.setup
+	job.Task.Files = slices.DeleteFunc(slices.Clone(job.Task.Files), func(f sheaf.JobFile) bool { return e.setup.Uses(f.Path) })
 	job.Task.Files = append(job.Task.Files, e.files...)
 
-	dir, err := os.Getwd()
+	dir, err := filepath.Abs(e.dir)
 	if err != nil || len(e.Imported) == 0 { // Python then starts from its own directory
 		return
 	}

@@ -7,24 +7,23 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/internal/envvar"
 )
 
 // exportVariables gives the installer its variables of -env. It notes those that it inherits, and those that it does not get.
-func (e *Environment) exportVariables(req *request.Request, p *Preset) error {
+func (e *Environment) exportVariables(c Choice, p *Preset) error {
 	exported := map[string]string{}
-	if req.InheritsVariables() {
-		e.noteInherited(req, p, exported)
+	if c.Inherits {
+		e.noteInherited(c, p, exported)
 	} else {
-		e.noteUnsent(req, p)
-		for _, name := range req.Tasks.EnvArgs {
+		e.noteUnsent(c, p)
+		for _, name := range c.Forwards {
 			if value, set := os.LookupEnv(name); set {
 				exported[name] = value
 			}
 		}
 	}
-	maps.Copy(exported, req.Tasks.Env)
+	maps.Copy(exported, c.Env)
 	for _, name := range slices.Sorted(maps.Keys(exported)) {
 		if !envvar.IsForInstallers(name) && !slices.Contains(p.Variables, name) {
 			continue
@@ -37,14 +36,14 @@ func (e *Environment) exportVariables(req *request.Request, p *Preset) error {
 }
 
 // noteInherited makes the caller's settings of the installer part of the code. It adds those to exported that the setup must spell out.
-func (e *Environment) noteInherited(req *request.Request, p *Preset, exported map[string]string) {
-	for name, digest := range callerSettings(req, p) {
+func (e *Environment) noteInherited(c Choice, p *Preset, exported map[string]string) {
+	for name, digest := range callerSettings(c, p) {
 		if slices.ContainsFunc(envvar.InstallerPaths(name, os.Getenv(name)), existsHere) { // the installer runs in another directory
 			exported[name] = os.Getenv(name)
 		}
 		e.settings = append(e.settings, name+" (inherited)="+digest)
 	}
-	for name, value := range callerVariables(req, p) {
+	for name, value := range callerVariables(c, p) {
 		// The installer inherits these. Exporting one would write its value into the job and the journal.
 		if envvar.IsCredential(name) || envvar.IsVolatile(name) {
 			continue
@@ -55,25 +54,25 @@ func (e *Environment) noteInherited(req *request.Request, p *Preset, exported ma
 }
 
 // noteUnsent notes the caller's settings that an installer on another machine does not get.
-func (e *Environment) noteUnsent(req *request.Request, p *Preset) {
-	for name := range callerSettings(req, p) {
+func (e *Environment) noteUnsent(c Choice, p *Preset) {
+	for name := range callerSettings(c, p) {
 		if filepath.IsAbs(name) { // a file of settings
 			p.Unsent = append(p.Unsent, name)
 		} else {
 			e.Unsent = append(e.Unsent, name)
 		}
 	}
-	for name := range callerVariables(req, p) {
+	for name := range callerVariables(c, p) {
 		e.Unsent = append(e.Unsent, name)
 	}
 }
 
 // callerSettings returns the variables and files with settings that the installer reads, each with a digest. -env overrides them.
-func callerSettings(req *request.Request, p *Preset) iter.Seq2[string, string] {
+func callerSettings(c Choice, p *Preset) iter.Seq2[string, string] {
 	return func(yield func(name, digest string) bool) {
 		settings := envvar.InstallerSettings(os.Environ())
 		for _, name := range slices.Sorted(maps.Keys(settings)) {
-			if _, overridden := req.Tasks.Env[name]; overridden || !p.Reads(name) {
+			if _, overridden := c.Env[name]; overridden || !p.Reads(name) {
 				continue
 			}
 			if !yield(name, settings[name]) {
@@ -84,10 +83,10 @@ func callerSettings(req *request.Request, p *Preset) iter.Seq2[string, string] {
 }
 
 // callerVariables returns the caller's variables that the preset's files refer to. -env overrides them.
-func callerVariables(req *request.Request, p *Preset) iter.Seq2[string, string] {
+func callerVariables(c Choice, p *Preset) iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		for _, name := range p.Variables {
-			_, overridden := req.Tasks.Env[name]
+			_, overridden := c.Env[name]
 			value, set := os.LookupEnv(name)
 			if overridden || !set {
 				continue

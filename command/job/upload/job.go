@@ -27,7 +27,7 @@ func newJobSender(client *api.Client, job *sheaf.Job, progress func(string) func
 	if job.Namespace != sheaf.DefaultNamespace && job.Namespace != "" {
 		client = client.InNamespace(job.Namespace)
 	}
-	return jobSender{client, progress, Send, findReaders([]*sheaf.Job{job})}
+	return jobSender{client, progress, Send, findReaders([]*sheaf.Job{job}, Screen{})}
 }
 
 func (s jobSender) send(ctx context.Context, label string, tree Tree) (string, error) {

@@ -66,7 +66,7 @@ func NewKeeper(ctx context.Context, ui *output.UI, client *api.Client) *Keeper {
 
 // Expect names all jobs that will be resolved, before the first upload. Those that read one directory then share one upload of it.
 func (k *Keeper) Expect(jobs []*sheaf.Job, screen Screen) {
-	k.screen, k.readers = screen, findReaders(jobs)
+	k.screen, k.readers = screen, findReaders(jobs, screen)
 }
 
 // Send is [Send] for an upload that is kept.

@@ -1,6 +1,9 @@
 package upload
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path"
@@ -9,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -45,7 +49,7 @@ type selector interface {
 var startReference = lazy.Regexp(`\$\{(param|schedule)\.[^}]*\}`)
 
 // findReaders returns the readers of the jobs' uploads, by source.
-func findReaders(jobs []*sheaf.Job) map[string][]reader {
+func findReaders(jobs []*sheaf.Job, screen Screen) map[string][]reader {
 	readers := map[string][]reader{}
 	for _, job := range jobs {
 		rule := widestRule(job)
@@ -57,7 +61,7 @@ func findReaders(jobs []*sheaf.Job) map[string][]reader {
 			case len(in.FileList()) > 0:
 				r.rule = namedFiles(in, jobspec.FirstStage(job, jobs).Split)
 			case rule != nil && !in.Broadcast:
-				r.rule = rule
+				r.rule = cmp.Or(firstFiles(job, rule, screen), selector(rule))
 			}
 			readers[in.Source] = append(readers[in.Source], r)
 		}
@@ -67,27 +71,49 @@ func findReaders(jobs []*sheaf.Job) map[string][]reader {
 
 // namedFiles selects what the rows of a split name in an input. It returns nil if only the nodes will know the rows.
 func namedFiles(in sheaf.Input, s *sheaf.Split) selector {
+	if s == nil || s.Rows == nil && len(s.Sweep) == 0 {
+		return nil
+	}
 	named, columns := shard.NewNamed(nil), s.Columns()
-	add := func(row []string) error {
-		paths, _ := in.RowFiles(columns, row) // the split reports the error, with its row
+	each := func(yield func([]string) error) error { return shard.EachRow(s, yield) }
+	_ = shard.FirstRows(s.Limit, each, func(row []string) error { // the split reports errors, with their rows
+		paths, _ := in.RowFiles(columns, row)
 		for _, p := range paths {
 			named.Name(in.Mount + "/" + p)
 		}
 		return nil
+	})
+	return named
+}
+
+// firstFiles selects the files of the partitions that a trial runs. It returns nil if those might differ without the other files.
+func firstFiles(job *sheaf.Job, rule *shard.Rule, screen Screen) selector {
+	s, inputs := job.Split, job.WithoutBroadcasts().Inputs
+	if s.Limit == 0 || s.Partitions > 0 || s.Stable || s.Records != "" || s.Combine != nil || len(inputs) != 1 || !inputs[0].Upload {
+		return nil
 	}
-	switch {
-	case s == nil:
-	case s.Rows != nil:
-		for row := range s.Rows.All() {
-			_ = add(row)
-		}
-		return named
-	case len(s.Sweep) > 0:
-		if sweep, err := shard.NewSweep(s.Sweep); err == nil && sweep.Each(add) == nil {
-			return named
-		}
+	tree, err := source.OpenTree(inputs, source.Config{Files: []source.Root{{Path: LocalPath(inputs[0].Source)}}, LeftOut: screen.ResultDirs})
+	if err != nil {
+		return nil
 	}
-	return nil
+	defer func() { _ = tree.Close() }() // read-only
+	named := shard.NewNamed(nil)
+	splitter := shard.NewSplitter(rule, func(v *shard.View) error {
+		if v.Index >= s.Limit {
+			return shard.ErrEnough
+		}
+		for _, a := range v.Atoms {
+			named.Name(strings.Clone(a.Path))
+		}
+		return nil
+	})
+	if err = tree.Walk(context.Background(), rule.Descend, splitter.Add); err == nil {
+		_, err = splitter.Finish()
+	}
+	if !errors.Is(err, shard.ErrEnough) {
+		return nil
+	}
+	return named
 }
 
 // widestRule returns a rule that selects what any run of a job does, or nil for all files.

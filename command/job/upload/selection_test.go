@@ -40,7 +40,7 @@ func TestSelection(t *testing.T) {
 				jobs = append(jobs, job)
 			}
 			screen := Screen{ResultDirs: []string{filepath.Join(root, "out")}, SecretFiles: []string{filepath.Join(root, "access.dat")}}
-			got, err := describe(t, Tree{Root: root, Screen: screen, readers: findReaders(jobs)[source]})
+			got, err := describe(t, Tree{Root: root, Screen: screen, readers: findReaders(jobs, Screen{})[source]})
 			if got != c.want || (err != nil) != (c.wantErr != "") || err != nil && !strings.Contains(err.Error(), c.wantErr) {
 				t.Errorf("got %q and the error %v, want %q and %q", got, err, c.want, c.wantErr)
 			}

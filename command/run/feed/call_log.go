@@ -13,9 +13,9 @@ import (
 	"mvdan.cc/sh/v3/pattern"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/job/software"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/statedir"

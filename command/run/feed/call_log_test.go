@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/job/software"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
-	"github.com/sheaf-run/agent/command/run/software"
 )
 
 func isolateState(t *testing.T) {

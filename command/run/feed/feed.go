@@ -11,6 +11,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/sheaf-run/agent/command/job/software"
 	"github.com/sheaf-run/agent/command/run/checkpoint"
 	"github.com/sheaf-run/agent/command/run/execution"
 	"github.com/sheaf-run/agent/command/run/items"
@@ -18,7 +19,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"

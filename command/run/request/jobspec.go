@@ -14,7 +14,7 @@ import (
 
 var (
 	// jobspecFlags apply only to `agent run FILE`.
-	jobspecFlags = []string{"only", "var", "var-file", "param", "secret"}
+	jobspecFlags = []string{"only", "limit", "var", "var-file", "param", "secret"}
 	// sharedFlags apply to a jobspec and to a command. A jobspec always resumes.
 	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "rerun", "json", "t", "q", "ui", "env", "detach", "via"}
 )
@@ -23,10 +23,12 @@ var (
 type Jobspec struct {
 	File          string // "" for a command
 	Only, Secrets []string
+	Limit         int
 }
 
 func (f *Jobspec) bind(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Only, "only", nil, "with a jobspec: run this `JOB` and those that it needs")
+	flags.IntVar(&f.Limit, "limit", 0, "with a jobspec: try it on the first `N` rows or partitions")
 	flags.StringArrayVar(&f.Secrets, "secret", nil, "with a jobspec: give a temporary cluster the secret `NAME=FILE`; may be repeated")
 }
 

@@ -4,11 +4,11 @@ package workload
 import (
 	"fmt"
 
+	"github.com/sheaf-run/agent/command/job/software"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/pieces"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

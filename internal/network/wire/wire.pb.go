@@ -4803,11 +4803,12 @@ type HomeInput struct {
 	Source string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"` // the URL of an upload, or the run that a job:// of the share names
 	Output string                 `protobuf:"bytes,3,opt,name=output,proto3" json:"output,omitempty"` // of a result
 	// Without one of the next two, the reply is an encoded Outputs, as for a ReadOutputsRequest with result.
-	Manifest      []byte           `protobuf:"bytes,4,opt,name=manifest,proto3" json:"manifest,omitempty"` // the digest of the result: send the lines of the output
-	File          *ReadFileRequest `protobuf:"bytes,5,opt,name=file,proto3" json:"file,omitempty"`         // its run and output do not count; the partition of an upload is the number of a pack
-	Whole         *WholePart       `protobuf:"bytes,6,opt,name=whole,proto3" json:"whole,omitempty"`       // for the keeper: what to keep for other readers of the file
-	Keeper        string           `protobuf:"bytes,7,opt,name=keeper,proto3" json:"keeper,omitempty"`     // for the region's leader: the caller
-	Created       uint64           `protobuf:"varint,8,opt,name=created,proto3" json:"created,omitempty"`  // for the home: the index at which it has registered the run
+	Manifest      []byte           `protobuf:"bytes,4,opt,name=manifest,proto3" json:"manifest,omitempty"`                     // the digest of the result: send the lines of the output
+	File          *ReadFileRequest `protobuf:"bytes,5,opt,name=file,proto3" json:"file,omitempty"`                             // its run and output do not count; the partition of an upload is the number of a pack
+	Whole         *WholePart       `protobuf:"bytes,6,opt,name=whole,proto3" json:"whole,omitempty"`                           // for the keeper: what to keep for other readers of the file
+	Keeper        string           `protobuf:"bytes,7,opt,name=keeper,proto3" json:"keeper,omitempty"`                         // for the region's leader: the caller
+	Created       uint64           `protobuf:"varint,8,opt,name=created,proto3" json:"created,omitempty"`                      // for the home: the index at which it has registered the run
+	LinesOf       *uint32          `protobuf:"varint,9,opt,name=lines_of,json=linesOf,proto3,oneof" json:"lines_of,omitempty"` // a partition of an upstream run: send the lines of its output
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4894,6 +4895,13 @@ func (x *HomeInput) GetKeeper() string {
 func (x *HomeInput) GetCreated() uint64 {
 	if x != nil {
 		return x.Created
+	}
+	return 0
+}
+
+func (x *HomeInput) GetLinesOf() uint32 {
+	if x != nil && x.LinesOf != nil {
+		return *x.LinesOf
 	}
 	return 0
 }
@@ -10340,7 +10348,7 @@ const file_wire_proto_rawDesc = "" +
 	"\acreated\x18\x14 \x01(\x04R\acreated\x12#\n" +
 	"\rpublish_grant\x18\x15 \x01(\fR\fpublishGrant\x12\x14\n" +
 	"\x05share\x18\x16 \x01(\tR\x05share\x12\x16\n" +
-	"\x06keeper\x18\x17 \x01(\tR\x06keeper\"\xff\x01\n" +
+	"\x06keeper\x18\x17 \x01(\tR\x06keeper\"\xac\x02\n" +
 	"\tHomeInput\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x16\n" +
@@ -10349,7 +10357,9 @@ const file_wire_proto_rawDesc = "" +
 	"\x04file\x18\x05 \x01(\v2\x1e.sheaf.wire.v1.ReadFileRequestR\x04file\x12.\n" +
 	"\x05whole\x18\x06 \x01(\v2\x18.sheaf.wire.v1.WholePartR\x05whole\x12\x16\n" +
 	"\x06keeper\x18\a \x01(\tR\x06keeper\x12\x18\n" +
-	"\acreated\x18\b \x01(\x04R\acreated\"S\n" +
+	"\acreated\x18\b \x01(\x04R\acreated\x12\x1e\n" +
+	"\blines_of\x18\t \x01(\rH\x00R\alinesOf\x88\x01\x01B\v\n" +
+	"\t_lines_of\"S\n" +
 	"\tWholePart\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x04R\x06length\x12\x16\n" +
@@ -11193,6 +11203,7 @@ func file_wire_proto_init() {
 		(*PutManifestRequest_Chunk)(nil),
 		(*PutManifestRequest_Seal)(nil),
 	}
+	file_wire_proto_msgTypes[51].OneofWrappers = []any{}
 	file_wire_proto_msgTypes[70].OneofWrappers = []any{
 		(*PreviewReply_PartitionJson)(nil),
 		(*PreviewReply_Total)(nil),

@@ -135,7 +135,7 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 	}
 	if r.HasSoloPartitions {
 		nextMs = nowMs + soloInterval.Milliseconds()
-		if placements, isWaiting := e.planSolo(snap, r, min(spare, headroom(snap, r), need.Ready), nowMs); isWaiting {
+		if placements, isWaiting := e.planSolo(snap, r, min(spare, headroom(snap, r, nowMs), need.Ready), nowMs); isWaiting {
 			result, err := e.Planner.Submit(ctx, planner.Plan{Run: id, Kind: wire.Kind_KIND_PARTITION, Placements: placements})
 			return result.Placed, err
 		}
@@ -168,7 +168,7 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 		e.Broker.EnqueueAfter(id, weight(r), rejectedDelay)
 	}
 	if requested := req.Ready.Len(); kind == wire.Kind_KIND_PARTITION && requested > 0 && plan.Unplaced == 0 && need.Ready > requested &&
-		(requested == maxReady || requested < min(spare, headroom(snap, r)) && r.Nodes == nil) {
+		(requested == maxReady || requested < min(spare, headroom(snap, r, nowMs)) && r.Nodes == nil) {
 		// More partitions are ready than one evaluation considers, or these were only the largest ones.
 		e.Broker.Enqueue(id, weight(r))
 	}
@@ -225,7 +225,7 @@ func (e *Evaluator) request(
 			return req, kind, false
 		}
 	case need.Ready > 0:
-		limit := headroom(snap, r)
+		limit := headroom(snap, r, nowMs)
 		if r.Spread == nil {
 			limit = min(limit, spare)
 		}
@@ -271,12 +271,18 @@ func (e *Evaluator) opsRequest(snap *state.Snapshot, r *state.Run, limit int, no
 }
 
 // headroom returns how many more executions of a run may be placed. The state machine enforces the limit; this check only avoids plans
-// that it would reject.
-func headroom(snap *state.Snapshot, r *state.Run) int {
-	if limit := parallelism(snap, r); limit > 0 {
-		return max(0, limit-r.InFlight())
+// that it would reject, and leaves room for the later stages that share it.
+func headroom(snap *state.Snapshot, r *state.Run, nowMs int64) int {
+	limit := parallelism(snap, r)
+	if limit == 0 {
+		return sheaf.MaxPartitions
 	}
-	return sheaf.MaxPartitions
+	for _, other := range snap.SharingLimit(r) {
+		if limit -= other.InFlight(); other.Stage.Depth > r.Stage.Depth {
+			limit -= other.Need(nowMs).Ready
+		}
+	}
+	return max(0, limit-r.InFlight())
 }
 
 // parallelism returns how many executions of a run may be assigned at a time; 0 means no limit.

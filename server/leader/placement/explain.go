@@ -60,6 +60,8 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	}
 	if limit := parallelism(snap, r); limit > 0 && need.Ready > 0 && r.InFlight() >= limit {
 		addf("%d of its executions are under way, and its parallelism allows %d", r.InFlight(), limit)
+	} else if need.Ready > 0 && headroom(snap, r, nowMs) == 0 {
+		addf("other stages use all %d executions that -j allows", limit)
 	}
 	if need.Ready > 0 || need.Reduce {
 		if reason := e.Limiter.waitReason(snap, r); reason != "" {

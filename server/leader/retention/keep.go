@@ -55,6 +55,9 @@ func (r *Reaper) takeExpired() ([]sheaf.RunID, time.Duration) {
 			return jobKey{}, 0
 		}
 		job := jobKey{run.Job.Namespace, run.Job.Name}
+		if run.Job.Trial { // it must not displace a whole result
+			return job, 0
+		}
 		keep, ok := keeps[job]
 		if !ok && anyKeep {
 			keep = snap.Keep(job.namespace, job.name)

@@ -3,6 +3,7 @@ package relay
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/pack"
 	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
@@ -37,6 +39,10 @@ func (h Home) Read(ctx context.Context, region string, req *wire.HomeInput, send
 	switch upload, result := h.resolve(region, req); {
 	case upload != nil:
 		err = h.readUpload(ctx, upload, req, out)
+	case result != nil && result.Partitions != nil && h.isUpstream(result, req) && req.LinesOf != nil:
+		err = h.readLines(ctx, result, req, out)
+	case result != nil && result.Partitions != nil && h.isUpstream(result, req) && req.File != nil:
+		err = h.readOutput(ctx, result, req, out)
 	case result != nil:
 		err = h.readResult(ctx, result, req, out)
 	default:
@@ -81,6 +87,51 @@ func (h Home) resolve(region string, req *wire.HomeInput) (*state.Upload, *state
 	return nil, nil
 }
 
+// isUpstream reports whether a request may read single partitions of a run that continues.
+func (h Home) isUpstream(up *state.Run, req *wire.HomeInput) bool {
+	r := h.Snapshot.Run(sheaf.RunID(req.Run))
+	return r != nil && slices.Contains(r.Stage.Upstream, up.ID)
+}
+
+// readLines sends the lines of what one partition has committed.
+func (h Home) readLines(ctx context.Context, r *state.Run, req *wire.HomeInput, out io.Writer) error {
+	partition := int(req.GetLinesOf())
+	origin, node, err := h.locate(r, partition)
+	if err != nil || origin.Row.Output == output.Digest(nil) {
+		return err
+	}
+	read := outputs.RecordReader{Node: h.Node, Failed: nodeError, Each: func(_ outputs.RecordRef, rec *wire.ReadRecordsReply) error {
+		lines, err := output.MergeOne(rec.GetManifestJson(), origin.Row.Output[:], req.Output,
+			sheaf.Part{Partition: partition, Attempt: origin.Row.Attempt})
+		if err == nil {
+			_, err = out.Write(lines)
+		}
+		return err
+	}}
+	err = read.Add(ctx, outputs.RecordRef{Node: node.ID, Copy: h.Snapshot.NodeID(origin.Row.Copy), Run: origin.Run.ID,
+		Partition: origin.Partition, Attempt: origin.Row.Attempt})
+	return cmp.Or(err, read.Flush(ctx))
+}
+
+// locate returns the committed output of a partition or of the reduce, and the node that has it.
+func (h Home) locate(r *state.Run, partition int) (origin state.Origin, node *state.Node, err error) {
+	ok := false
+	if r.IsReduce(partition) {
+		row := table.Row{Attempt: r.Reduce.Attempt, Node: r.Reduce.Node}
+		origin, ok = state.Origin{Run: r, Partition: partition, Row: row}, r.Reduce.Done
+	} else if partition < r.Partitions.Len() {
+		origin, ok = h.Snapshot.Origin(r, partition)
+	}
+	if node = h.Snapshot.NodeByNumber(origin.Row.Node); !ok || node == nil {
+		return origin, nil, outputGone(r, partition)
+	}
+	return origin, node, nil
+}
+
+func outputGone(r *state.Run, partition int) error {
+	return sheaf.NotFound.Errorf("run %s no longer has that output of partition %d", r.ID, partition)
+}
+
 func (h Home) readUpload(ctx context.Context, u *state.Upload, req *wire.HomeInput, out io.Writer) error {
 	if req.File == nil {
 		return writeMessage(out, &wire.Outputs{Digest: u.Packs, Files: uint64(u.Indexes)})
@@ -112,16 +163,9 @@ func (h Home) readResult(ctx context.Context, r *state.Run, req *wire.HomeInput,
 }
 
 func (h Home) readOutput(ctx context.Context, r *state.Run, req *wire.HomeInput, out io.Writer) error {
-	partition, origin, ok := int(req.File.Partition), state.Origin{}, false
-	if r.IsReduce(partition) {
-		row := table.Row{Attempt: r.Reduce.Attempt, Node: r.Reduce.Node}
-		origin, ok = state.Origin{Run: r, Partition: partition, Row: row}, r.Reduce.Done
-	} else if partition < r.Partitions.Len() {
-		origin, ok = h.Snapshot.Origin(r, partition)
-	}
-	node := h.Snapshot.NodeByNumber(origin.Row.Node)
-	if !ok || node == nil || origin.Row.Attempt != req.File.Attempt {
-		return sheaf.NotFound.Errorf("run %s no longer has that output of partition %d", r.ID, partition)
+	origin, node, err := h.locate(r, int(req.File.Partition))
+	if err != nil || origin.Row.Attempt != req.File.Attempt {
+		return outputGone(r, int(req.File.Partition))
 	}
 	return h.copyFile(ctx, node, &wire.ReadFileRequest{Run: string(origin.Run.ID), Partition: uint32(origin.Partition),
 		Attempt: origin.Row.Attempt, Output: req.Output, Path: req.File.Path, Offset: req.File.Offset, Length: req.File.Length}, out)

@@ -397,6 +397,7 @@ func appendResult(res *wire.Results, r *state.Run, i uint32, row table.Row) {
 	res.CpuMs = append(res.CpuMs, row.CPUMs)
 	res.PeakMemoryKib = append(res.PeakMemoryKib, row.PeakKiB)
 	res.Digest = append(res.Digest, row.Output[:]...)
+	res.Content = append(res.Content, row.Content)
 }
 
 // HandleVerdicts returns the commands for the home's verdicts: outputs that do not count are forgotten.

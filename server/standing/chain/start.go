@@ -146,6 +146,9 @@ func (p *planner) readsBeforeDeleted(r *row, reads []read) []read {
 			if p.Run(reads[i].Run) != nil {
 				break
 			}
+			if run.Job.Trial {
+				continue
+			}
 			if s := p.reader.Derive(run); p.hasResult(run) && (s.Key == x.Key || isLookup && (!r.IsDated() || s.Date <= r.Date)) {
 				reads[i].RunRef = s.Last.RunRef
 			}

@@ -1,0 +1,54 @@
+package runner
+
+import (
+	"slices"
+
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// applyLimit makes the jobs a trial on their first samples. If none has samples, it cuts those that read no other job.
+func (r *Runner) applyLimit(jobs []*sheaf.Job) error {
+	switch {
+	case r.Limit == 0:
+		return nil
+	case r.Limit < 0 || r.Limit > sheaf.MaxPartitions:
+		return exit.Usagef("-limit %d: must be 1 to 10,000,000", r.Limit)
+	case r.Rerun:
+		return exit.Usagef("-limit and -rerun cannot be combined: the next full run would mix new outputs with old ones\nleave one out")
+	}
+	var withSamples, withoutJobs []*sheaf.Job
+	for _, job := range jobs {
+		if job.Stands() || job.Publish != nil {
+			return exit.Usagef("job %q is a standing job or publishes, so others would take the result of -limit for the whole\n"+
+				"try the jobs before it with -only, or leave that setting out for the trial", job.Name)
+		}
+		job.Trial = true
+		if job.Split == nil || job.IsDownstream() {
+			continue
+		}
+		isFollowed := slices.ContainsFunc(jobs, func(j *sheaf.Job) bool { return j != job && jobspec.FirstStage(j, jobs) == job })
+		if job.Split.Rows != nil || job.Split.Sheet != nil || isFollowed {
+			withSamples = append(withSamples, job)
+		} else if len(jobspec.Dependencies(&sheaf.Job{Inputs: job.Inputs})) == 0 {
+			withoutJobs = append(withoutJobs, job)
+		}
+	}
+	if withSamples == nil {
+		withSamples = withoutJobs
+	}
+	if withSamples == nil {
+		return exit.Usagef("-limit finds nothing to cut: no job splits rows, or files of its own\nleave it out")
+	}
+	for _, job := range withSamples {
+		job.Split.Limit = r.Limit
+	}
+	return nil
+}
+
+// shareParallelism applies -j to a job. All stages of its samples count together.
+func (r *Runner) shareParallelism(job *sheaf.Job, jobs []*sheaf.Job) {
+	isFollowed := slices.ContainsFunc(jobs, func(j *sheaf.Job) bool { return slices.Contains(jobspec.Upstream(j, jobs), job) })
+	job.Parallelism = &sheaf.Parallelism{Constant: r.Jobs, Shared: isFollowed || job.IsDownstream()}
+}

@@ -1,0 +1,44 @@
+package jobspec
+
+import (
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// sheet reads rows that name a file in the result of another job.
+func (b *block) sheet(s *sheaf.Split, url string) {
+	s.Sheet = &sheaf.Sheet{}
+	if parts := strings.SplitN(url, "/", 5); len(parts) == 5 && parts[4] != "" {
+		s.Sheet.Source, s.Sheet.Path = strings.Join(parts[:4], "/"), parts[4]
+	} else {
+		b.reportArg("rows", "rows names no file in the output of a job", "", `write rows = "job://JOB/OUTPUT/samples.csv"`)
+	}
+}
+
+// attachSheet gives a job the input with its table, so that it reads and follows that result like any other.
+func (b *block) attachSheet(j *sheaf.Job) {
+	if s := j.Split; s != nil && s.Sheet != nil && s.Sheet.Source != "" {
+		b.positions[b.field(fmt.Sprintf("inputs[%d].source", len(j.Inputs)))] = b.positions[b.field("split.rows")]
+		j.Inputs, s.Sheet.Source = append(j.Inputs, sheaf.Input{Name: sheaf.SheetInput, Source: s.Sheet.Source}), ""
+	}
+}
+
+func (c *checker) sheet(j *sheaf.Job) {
+	const field = "split.rows"
+	switch sheet := j.DetachSheet().Split.Sheet; {
+	case sheet == nil:
+	case scheme(sheet.Source) != "job" || !fs.ValidPath(sheet.Path):
+		c.fail(field, "rows names no file in the output of a job", "", `write rows = "job://JOB/OUTPUT/samples.csv", without ..`)
+	case len(sheet.Columns) == 0 && !c.allowUnreadFiles:
+		c.fail(field, "the job uses no column of its rows", "", "name one, as in ${row.NAME}")
+	}
+}
+
+// sheetColumns returns the columns that a job and its later stages use of its table.
+func sheetColumns(job *sheaf.Job, all []*sheaf.Job) []string {
+	return sheaf.NamedColumns(slices.DeleteFunc(slices.Clone(all), func(j *sheaf.Job) bool { return FirstStage(j, all) != job }))
+}
