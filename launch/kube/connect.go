@@ -63,7 +63,7 @@ func (c *client) logIn(ctx context.Context) error {
 func pinContext(ctx context.Context, options []string) (pinned []string, namespace string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	view := []string{"config", "view", "--minify", "-o", `jsonpath={.current-context}{"\n"}{..namespace}`}
+	view := []string{"config", "view", "--minify", "-o", `jsonpath={.current-context}{"\n"}{.contexts[0].context.namespace}`}
 	out, err := launch.Background(ctx, "kubectl", slices.Concat(options, view)...).Output()
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, "", errors.New("kubectl is not in PATH\ninstall it, and check that `kubectl get pods` works")
