@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -25,11 +26,11 @@ func ParsePodPatch(text string) (map[string]any, error) {
 	if len(text) > MaxFile {
 		return nil, fmt.Errorf("it is larger than %d KiB", MaxFile>>10)
 	}
-	var document yaml.Node
-	if err := yaml.Unmarshal([]byte(text), &document); err != nil || document.IsZero() {
+	document, err := onlyDocument(text)
+	if err != nil || document == nil {
 		return nil, err
 	}
-	if err := (&patchBudget{values: maxPatchValues, bytes: MaxFile}).spend(&document); err != nil {
+	if err := (&patchBudget{values: maxPatchValues, bytes: MaxFile}).spend(document); err != nil {
 		return nil, err
 	}
 	var value any
@@ -42,6 +43,25 @@ func ParsePodPatch(text string) (map[string]any, error) {
 	patch := value.(map[string]any)
 	maps.DeleteFunc(patch, func(_ string, v any) bool { return v == nil })
 	return patch, cmp.Or(checkMetadata(patch["metadata"]), checkSpec(patch["spec"]))
+}
+
+// onlyDocument returns the one document of a YAML file that is not empty, or nil if there is none.
+func onlyDocument(text string) (found *yaml.Node, _ error) {
+	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var document yaml.Node
+		switch err := decoder.Decode(&document); {
+		case errors.Is(err, io.EOF):
+			return found, nil
+		case err != nil:
+			return nil, err
+		case document.Content[0].Tag == "!!null":
+		case found != nil:
+			return nil, fmt.Errorf("line %d: a second YAML document begins\n"+
+				"merge the pod's fields into one document, and create other objects with kubectl", document.Line)
+		default:
+			found = &document
+		}
+	}
 }
 
 // patchBudget is what is left of the limits.

@@ -25,6 +25,8 @@ func TestPodPatch(t *testing.T) {
 		{"metadata: {labels: {version: 1}}", "metadata.labels[] must be a string"},
 		{"metadata: {name: one}", "each pod needs its own"},
 		{"spec: {restartPolicy: Always}", "restartPolicy is set"},
+		{"metadata: {}\n---\nspec: {}", "line 2: a second YAML document begins"},
+		{"---\n# a comment\n---\nspec: {}\n---\n", `{"spec":{}}`},
 		{"[a]", "the file must be a map"},
 		{aliases, "with its aliases expanded"},
 		{"a: &a [*a]", "with its aliases expanded"},
