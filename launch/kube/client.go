@@ -11,8 +11,11 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/network/retryafter"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
@@ -30,6 +33,8 @@ type client struct {
 	http              *http.Client
 	server, namespace string
 	proxy             *proxy // nil with a service account
+
+	notBefore atomic.Pointer[time.Time] // of the next call, by the last Retry-After
 }
 
 // statusError is a reply other than a success.
@@ -69,8 +74,13 @@ func (c *client) url(resource string, query url.Values) string {
 	return fmt.Sprintf("%s/%s/namespaces/%s/%s?%s", c.server, group, url.PathEscape(c.namespace), resource, query.Encode())
 }
 
-// call is send with a timeout.
+// call is send with a timeout. It first waits as long as the server has requested: API Priority and Fairness limits a user, not a request.
 func (c *client) call(ctx context.Context, method, resource string, query url.Values, body, reply any) error {
+	if notBefore := c.notBefore.Load(); notBefore != nil {
+		if err := wait.Sleep(ctx, time.Until(*notBefore)); err != nil {
+			return err
+		}
+	}
 	bounded, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err := c.send(bounded, method, c.url(resource, query), body, reply)
@@ -107,6 +117,9 @@ func (c *client) send(ctx context.Context, method, address string, body, reply a
 	case err != nil:
 		return cmp.Or[error](ctx.Err(), outageError{err})
 	case resp.StatusCode >= http.StatusMultipleChoices:
+		if delay, ok := retryafter.Parse(resp.Header, time.Now()); ok {
+			c.notBefore.Store(new(time.Now().Add(min(delay, transientTimeout))))
+		}
 		return readStatus(resp, data)
 	case reply == nil:
 		return nil

@@ -33,7 +33,13 @@ func isTransient(err error) bool {
 	}
 	_, isOutage := errors.AsType[outageError](err)
 	return isOutage || status.Code == http.StatusConflict && !alreadyExists(err) || status.Code == http.StatusTooManyRequests ||
-		status.Code >= http.StatusInternalServerError
+		status.Code >= http.StatusInternalServerError || isQuotaUnknown(err)
+}
+
+// isQuotaUnknown reports whether the usage of a new ResourceQuota has not been counted yet. Only the message shows that.
+func isQuotaUnknown(err error) bool {
+	status := statusOf(err)
+	return status.Code == http.StatusForbidden && strings.HasPrefix(status.Error(), "status unknown for quota")
 }
 
 func alreadyExists(err error) bool { return statusOf(err).Reason == "AlreadyExists" }
