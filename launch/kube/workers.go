@@ -16,8 +16,8 @@ const (
 	pollInterval, maxIdleRead = 100 * time.Millisecond, 20 * time.Second
 	// Pods are listed soon after a change, and then less and less often.
 	minListInterval, maxListInterval = time.Second, 5 * time.Second
-	// maxBatch is how many pods are created between two lists.
-	maxBatch = 10
+	// firstBatch is how many pods are created between two lists. Later batches double the pods, so that few lists are needed.
+	firstBatch = 10
 	// reportInterval is how often an unchanged report is repeated, and maxMessage bounds its text.
 	reportInterval, maxMessage = 30 * time.Second, 1000
 	// deadPodDelay is how long a pod may seem to run after its client is gone. Its machine may have died.
@@ -176,7 +176,7 @@ func (w *workers) reconcile(ctx context.Context) {
 		w.nextChange = time.Now().Add(retryDelay)
 	}
 	for id, count := range create {
-		w.createPods(ctx, id, min(count, maxBatch))
+		w.createPods(ctx, id, min(count, max(firstBatch, len(w.pods))))
 	}
 }
 
