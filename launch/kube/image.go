@@ -17,6 +17,7 @@ type obstacleError struct{ error }
 type Image struct {
 	Pinned, Digest string // its name with the digest, and that alone
 	user           object
+	isElsewhere    bool // the node has reported the digest of another repository, so Pinned may be without it
 }
 
 // pinnedName returns the name of an image with a digest.
@@ -38,12 +39,15 @@ func (t *template) resolveImage(ctx context.Context, name, pullSecret string) (I
 	p := prober{t, name, pullSecret}
 	if last, ok := t.images.Load(name); ok { // one pod is enough to see that it is unchanged
 		if image, err := p.pull(ctx, last.(Image).user); err == nil && image.Digest == last.(Image).Digest {
-			return image, nil
+			return last.(Image), nil
 		}
 	}
 	image, err := p.pull(ctx, imageUser)
 	if isRejection(err) { // the namespace may admit no root
 		image, err = p.pullWithoutRoot(ctx)
+	}
+	if err == nil && image.isElsewhere {
+		image.Pinned, err = p.confirmDigest(ctx, image)
 	}
 	if err != nil {
 		return image, fmt.Errorf("image %s: %w", name, err)
@@ -57,6 +61,17 @@ func (t *template) resolveImage(ctx context.Context, name, pullSecret string) (I
 type prober struct {
 	*template
 	image, pullSecret string
+}
+
+// confirmDigest returns the name for the workers of an image whose digest is from another repository. A copy may have another digest.
+func (p prober) confirmDigest(ctx context.Context, image Image) (string, error) {
+	pinned := pinnedName(p.image, image.Digest)
+	_, err := prober{p.template, pinned, p.pullSecret}.pull(ctx, image.user)
+	if _, isMissing := errors.AsType[obstacleError](err); isMissing {
+		p.Say(fmt.Sprintf("the cluster reports the digest of another repository for %s, so its pods pull it by its tag", p.image))
+		return p.image, nil
+	}
+	return pinned, err
 }
 
 // pullWithoutRoot keeps the image's user if the kubelet accepts it.
@@ -112,8 +127,9 @@ func (p prober) describe(probe podStatus, container string, user object) (Image,
 	found := Image{Pinned: p.image, Digest: id, user: user} // an image that only the node has cannot be pinned
 	if _, digest, ok := strings.Cut(p.image, "@"); ok {
 		found.Digest = digest
-	} else if _, digest, ok := strings.Cut(id, "@"); ok { // the ID may name another repository with the same image
+	} else if _, digest, ok := strings.Cut(id, "@"); ok {
 		found.Pinned, found.Digest = pinnedName(p.image, digest), digest
+		found.isElsewhere = !isSameRepository(p.image, strings.TrimPrefix(id, "docker-pullable://"))
 	}
 	return found, nil
 }

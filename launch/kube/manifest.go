@@ -212,6 +212,9 @@ func (t *template) newWorker(s *shapeSetup) object {
 			"periodSeconds": 1, "timeoutSeconds": 60},
 		"env": list{object{"name": pod.SettingsVariable, "value": strings.ReplaceAll(string(encoded), "$", "$$")},
 			object{"name": pod.DiskVariable, "valueFrom": object{"resourceFieldRef": object{"resource": "limits.ephemeral-storage"}}}}})
+	if !strings.Contains(s.image.Pinned, "@") { // a node may have an older image under that tag
+		task["imagePullPolicy"] = "Always"
+	}
 	worker := t.newPod(name, t.workerGroup(), s.pullSecret, task, s.image.user)
 	worker = merge(worker, t.newFetcher(script, object{"name": "sheaf-join", "mountPath": "/join"}))
 	worker = merge(worker, object{"metadata": object{"labels": object{shapeLabel: s.id}}, "spec": object{"volumes": list{

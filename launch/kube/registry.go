@@ -26,6 +26,13 @@ func loginKey(ref name.Reference) string {
 	return authn.DefaultAuthKey
 }
 
+// isSameRepository reports whether two names of images differ at most in their tags and digests.
+func isSameRepository(a, b string) bool {
+	first, errA := name.ParseReference(a)
+	second, errB := name.ParseReference(b)
+	return errA == nil && errB == nil && first.Context().Name() == second.Context().Name()
+}
+
 // dockerConfig returns a job's registry_secret in the form that Kubernetes reads.
 func dockerConfig(image, secret string) (string, error) {
 	if secret = strings.TrimSpace(secret); strings.HasPrefix(secret, "{") {
