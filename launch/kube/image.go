@@ -6,12 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 var errVanished = errors.New("its pod was deleted")
 
 // obstacleError is an error that no retry mends, such as a missing image.
 type obstacleError struct{ error }
+
+// nodeRejectionError is the failure of a pod that [podStatus.isRejected]. Up to [maxFailures] pods are created in a row.
+type nodeRejectionError struct{ error }
 
 // Image is what the cluster has found out about an image.
 type Image struct {
@@ -134,8 +139,24 @@ func (p prober) describe(probe podStatus, container string, user object) (Image,
 	return found, nil
 }
 
-// runPod returns the status of a probe once it has found out all that it can.
+// runPod returns the status of a probe once it has found out all that it can. It replaces one that vanishes, or that its node rejects.
 func (p prober) runPod(ctx context.Context, newProbe func(name string) object) (podStatus, error) {
+	for rejections := 0; ; {
+		ended, err := p.runPodOnce(ctx, newProbe)
+		if errors.Is(err, errVanished) {
+			continue
+		}
+		if rejections++; !ended.isRejected() || rejections == maxFailures {
+			return ended, err
+		}
+		p.sayWaiting(ended.failure())
+		if err := wait.Sleep(ctx, retryDelay); err != nil {
+			return podStatus{}, err
+		}
+	}
+}
+
+func (p prober) runPodOnce(ctx context.Context, newProbe func(name string) object) (podStatus, error) {
 	name := randomName(p.name + "-probe")
 	if _, err := p.createObject(ctx, newProbe(name)); err != nil {
 		return podStatus{}, err
@@ -145,9 +166,5 @@ func (p prober) runPod(ctx context.Context, newProbe func(name string) object) (
 		defer cancel()
 		_ = p.remove(ctx, "pods", name) // otherwise it goes with its owner
 	}()
-	ended, err := p.awaitPod(ctx, name, podStatus.hasProbed)
-	if errors.Is(err, errVanished) {
-		return p.runPod(ctx, newProbe)
-	}
-	return ended, err
+	return p.awaitPod(ctx, name, podStatus.hasProbed)
 }

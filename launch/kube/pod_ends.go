@@ -86,6 +86,8 @@ func (w *workers) handleEnd(ctx context.Context, p podStatus) {
 	switch s := w.shapes[p.shape()]; {
 	case failure == "", isBlamed, p.isLeaving(), s == nil: // a failed task says more
 	case w.gateway.isSending(): // the pod has given up waiting for a slow upload
+	case p.isRejected() && w.joined[p.name()].IsZero():
+		w.countFailure(p.shape(), nodeRejectionError{errors.New("a node has rejected a pod: " + failure)})
 	case strings.Contains(failure, "ephemeral"), p.Status.Reason == "DeadlineExceeded":
 		s.evictions++
 		if s.evictions >= maxFailures {

@@ -39,6 +39,7 @@ type relayJob struct {
 	pod         string // start does
 	agent       *launch.Binary
 	hasAgent    atomic.Bool
+	agentSent   chan struct{} // wakes up extendLease
 }
 
 func (r *relayJob) open(ctx context.Context, t *template) (owner list, err error) {
@@ -84,6 +85,9 @@ func (r *relayJob) close() {
 // start waits for the relay's pod. The workers may start before it has the agent: they retry their download.
 func (r *relayJob) start(ctx context.Context) (e endpoints, _ error) {
 	p, err := r.awaitPod(ctx, r.name, func(p podStatus) bool { return p.hasEnded() || !p.isPending() && p.Status.PodIP != "" })
+	if p.isRejected() {
+		return e, nodeRejectionError{errors.New("the relay cannot start: " + p.failure())}
+	}
 	if err == nil && p.hasEnded() {
 		err = errors.New(p.failure())
 	}

@@ -119,9 +119,10 @@ func (w *workers) countFailure(id string, err error) {
 	s.notBefore = time.Now().Add(time.Duration(min(s.failures, maxFailures)) * retryDelay)
 	_, isObstacle := errors.AsType[obstacleError](err)
 	isObstacle = isObstacle && !s.isPinned // that image exists, so its registry may only be busy
-	isFirstPod := w.Command != nil && !w.hasWorked
+	_, isRejected := errors.AsType[nodeRejectionError](err)
+	isFirstPod := w.Command != nil && !w.hasWorked && !isRejected
 	if isFirstPod || (isObstacle || s.failures >= maxFailures) && !w.hasRunningPod(id) {
-		s.verdict = err
+		s.verdict = errors.New(err.Error()) // without its type: the relay is not at fault
 	}
 	if w.reasons.add(err.Error()) && (s.verdict == nil || w.Command == nil) { // a command ends with its verdict
 		w.Say(err.Error())

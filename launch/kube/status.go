@@ -82,6 +82,15 @@ func (p podStatus) hasEnded() bool {
 	return p.Status.Phase == "Succeeded" || p.Status.Phase == "Failed" || p.main().hasEnded()
 }
 
+// isRejected reports whether the pod's node has ended it before any container started, as with OutOfcpu. Another pod may run.
+func (p podStatus) isRejected() bool {
+	hasStarted := func(c containerStatus) bool {
+		return c.State.Running != nil || c.hasEnded() && c.State.Terminated.Reason != "ContainerStatusUnknown"
+	}
+	return p.Status.Phase == "Failed" && p.Status.Reason != "" && p.Status.Reason != "DeadlineExceeded" &&
+		!slices.ContainsFunc(p.containers(), hasStarted)
+}
+
 // hasProbed reports whether a probe has ended, or only its spare container can run and has.
 func (p podStatus) hasProbed() bool {
 	return p.hasEnded() || rejectsUser(p.main().State.Waiting.Message) && p.container(spareContainer).ImageID != ""

@@ -69,13 +69,20 @@ func (s *Supplier) Run(ctx context.Context) error {
 	if c.proxy != nil {
 		defer c.proxy.close()
 	}
-	for {
+	for rejections := 0; ; {
 		err := newSession(s, c, pool).run(ctx)
+		if _, isRejected := errors.AsType[nodeRejectionError](err); isRejected {
+			rejections++
+		} else {
+			rejections = 0
+		}
 		switch {
 		case ctx.Err() != nil || isFinal(err):
 			return err
 		case errors.Is(err, errRelayLost):
 			s.Say("the relay's pod is lost, so all pods are replaced, and their tasks start again")
+		case rejections > 0 && rejections < maxFailures:
+			s.sayWaiting(err.Error())
 		case s.Command != nil || !s.hasOpened:
 			return err
 		default:
