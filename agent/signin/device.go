@@ -211,8 +211,18 @@ func (p *Provider) explain(err error) error {
 	case "slow_down":
 		return ErrSlowDown
 	case "access_denied", "authorization_declined":
-		return sheaf.Denied.Errorf("the sign-in was denied at provider %q", p.Name).WithHint("sign in again")
-	case "expired_token", "invalid_grant", "bad_verification_code":
+		denial := sheaf.Denied.Errorf("the sign-in was denied at provider %q", p.Name).WithHint("sign in again")
+		if rejection.Description != "" {
+			denial.Msg += fmt.Sprintf(": %q", rejection.Description)
+		}
+		return denial
+	case "invalid_grant": // Entra also responds so if a policy blocks the sign-in
+		if rejection.Description != "" {
+			return sheaf.NoIdentity.Errorf("provider %q rejects the sign-in: %q", p.Name, rejection.Error()).WithField("device_code").
+				WithHint("sign in again; if that fails too, show this to the provider's administrator")
+		}
+		fallthrough
+	case "expired_token", "bad_verification_code":
 		return sheaf.NoIdentity.New("the device code has expired or was used").WithField("device_code").WithHint("sign in again")
 	}
 	return sheaf.Conflict.Errorf("provider %q rejects the request: %q", p.Name, rejection.Error()).

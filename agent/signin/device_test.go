@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,7 +33,7 @@ type object = map[string]any
 // fakeProvider is a provider at which one user responds to each device code immediately.
 type fakeProvider struct {
 	idToken, userInfo object // claims besides the standard ones
-	// reject returns the error code for a request of a device code or a token, or "" to accept it.
+	// reject returns the error code for a request of a device code or a token, or "" to accept it. A description may follow ": ".
 	reject func(r *http.Request) string
 }
 
@@ -51,7 +52,8 @@ func (f fakeProvider) start(t *testing.T) Config {
 			if r.Method == http.MethodPost && f.reject != nil {
 				if code := f.reject(r); code != "" {
 					w.WriteHeader(http.StatusBadRequest)
-					fmt.Fprintf(w, `{"error": %q}`, code)
+					code, description, _ := strings.Cut(code, ": ")
+					fmt.Fprintf(w, `{"error": %q, "error_description": %q}`, code, description)
 					return
 				}
 			}
@@ -173,6 +175,26 @@ func TestDeclinedSignIn(t *testing.T) {
 		}}
 		if _, err := signIn(t, provider.start(t)); sheaf.ClassOf(err) != sheaf.Denied {
 			t.Errorf("%s: got %v, want a denial", code, err)
+		}
+	}
+}
+
+// TestBlockedSignIn: Entra's policy against device codes was reported as an expired code.
+func TestBlockedSignIn(t *testing.T) {
+	for rejection, want := range map[string]string{
+		"invalid_grant: AADSTS53003: blocked": `"invalid_grant: AADSTS53003: blocked"`,
+		"access_denied: not assigned":         `"not assigned"`,
+		"invalid_grant":                       "has expired or was used",
+		"expired_token: AADSTS70019":          "has expired or was used",
+	} {
+		provider := fakeProvider{reject: func(r *http.Request) string {
+			if r.URL.Path == "/token" {
+				return rejection
+			}
+			return ""
+		}}
+		if _, err := signIn(t, provider.start(t)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %s", rejection, err, want)
 		}
 	}
 }
