@@ -11,9 +11,12 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
+
+	"golang.org/x/net/http/httpproxy"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -25,21 +28,36 @@ const postTimeout = 30 * time.Second
 type Poster struct {
 	hosts   Hosts
 	resolve func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	proxy   func(*url.URL) (*url.URL, error)
 	client  http.Client
 }
 
 // errInternal is the error for a name that resolves to an internal address.
 var errInternal = errors.New("its name leads to an address inside the servers' own machines or their cloud")
 
-// NewPoster returns a poster. It uses no proxy, since it has to check the addresses of receivers.
+// proxyError is a proxy's rejection of a tunnel.
+type proxyError struct{ status int }
+
+func (e proxyError) Error() string {
+	return fmt.Sprintf("the proxy in HTTPS_PROXY responded with status %d", e.status)
+}
+
+// NewPoster returns a poster.
 func NewPoster(hosts Hosts) *Poster {
-	p := &Poster{hosts: hosts, resolve: net.DefaultResolver.LookupNetIP}
+	p := &Poster{hosts: hosts, resolve: net.DefaultResolver.LookupNetIP, proxy: httpproxy.FromEnvironment().ProxyFunc()}
 	p.client = http.Client{
 		Timeout: postTimeout,
 		Transport: &http.Transport{
 			DialContext: p.dial, ForceAttemptHTTP2: true, TLSHandshakeTimeout: postTimeout, IdleConnTimeout: time.Minute,
 			MaxIdleConnsPerHost:    1,
 			MaxResponseHeaderBytes: 64 << 10,
+			Proxy:                  func(r *http.Request) (*url.URL, error) { return p.findProxy(r.URL) },
+			OnProxyConnectResponse: func(_ context.Context, _ *url.URL, _ *http.Request, resp *http.Response) error {
+				if resp.StatusCode != http.StatusOK {
+					return proxyError{resp.StatusCode}
+				}
+				return nil
+			},
 		},
 		// A redirect would send the notification to a host that is not allowed.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -54,6 +72,15 @@ func (p *Poster) Close() { p.client.CloseIdleConnections() }
 func (p *Poster) Check(receiver sheaf.Secret) error {
 	_, err := p.hosts.Check(string(receiver.Reveal()))
 	return err
+}
+
+// findProxy returns the proxy for a receiver, or nil. A proxy resolves names itself, so only those that the operator has listed exactly
+// may use it: a wildcard allows names that others control. Plain HTTP would show the secret URL to the proxy.
+func (p *Poster) findProxy(target *url.URL) (*url.URL, error) {
+	if entry, _ := p.hosts.match(target); entry.wildcard || entry.local() || target.Scheme != "https" {
+		return nil, nil
+	}
+	return p.proxy(target)
 }
 
 // dial resolves a name once, and connects to one of its addresses that is allowed.
@@ -91,7 +118,7 @@ func (p *Poster) dial(ctx context.Context, network, address string) (net.Conn, e
 	return nil, lastErr
 }
 
-// allowInternalKey is the context key for whether the configuration names the address itself, or localhost.
+// allowInternalKey is the context key for whether the operator has named the address: itself, as localhost, or as the proxy.
 type allowInternalKey struct{}
 
 // Post delivers a notification. key signs it; without a key it has no signature. The error never contains the URL.
@@ -105,7 +132,14 @@ func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.N
 		return err
 	}
 	entry, _ := p.hosts.match(target)
-	req, err := http.NewRequestWithContext(context.WithValue(ctx, allowInternalKey{}, entry.local()), http.MethodPost, target.String(),
+	mayBeInternal := entry.local()
+	if proxy, _ := p.findProxy(target); proxy != nil { // the request reports an error
+		if addrs, _ := p.resolve(ctx, "ip", target.Hostname()); slices.ContainsFunc(addrs, isInternal) { // only the proxy may know it
+			return errInternal
+		}
+		mayBeInternal = true
+	}
+	req, err := http.NewRequestWithContext(context.WithValue(ctx, allowInternalKey{}, mayBeInternal), http.MethodPost, target.String(),
 		bytes.NewReader(body))
 	if err != nil {
 		return errors.New("its URL cannot be used")
@@ -136,8 +170,14 @@ func redactError(err error) error {
 		name      *net.DNSError
 		untrusted *tls.CertificateVerificationError
 		unknownCA x509.UnknownAuthorityError
+		rejection proxyError
+		operation *net.OpError
 	)
 	switch {
+	case errors.As(err, &rejection):
+		return rejection
+	case errors.As(err, &operation) && operation.Op == "proxyconnect" && !errors.Is(err, context.Canceled):
+		return errors.New("the proxy in HTTPS_PROXY cannot be reached")
 	case errors.Is(err, errInternal):
 		return errInternal
 	case errors.As(err, &name):

@@ -3,6 +3,7 @@ package notify
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -116,6 +117,39 @@ func TestPostIsBounded(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %q, want %q", url, got, want)
 		}
+	}
+}
+
+// TestPostThroughProxy: servers that reach the internet only through HTTPS_PROXY delivered nothing.
+func TestPostThroughProxy(t *testing.T) {
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer proxy.Close()
+	t.Setenv("HTTPS_PROXY", proxy.URL)
+	t.Setenv("HTTP_PROXY", proxy.URL)
+	t.Setenv("NO_PROXY", "direct.test")
+	p := poster(t, "chat.test", "direct.test", "*.any.test", "http://plain.test", "loopback.test")
+	loopback := p.resolve
+	p.resolve = func(ctx context.Context, network, name string) ([]netip.Addr, error) {
+		if name == "loopback.test" {
+			return loopback(ctx, network, name)
+		}
+		return nil, &net.DNSError{IsNotFound: true}
+	}
+	for url, want := range map[string]string{
+		"https://chat.test/x":     "the proxy in HTTPS_PROXY responded with status 403",
+		"https://direct.test/x":   "its name was not found",
+		"https://a.any.test/x":    "its name was not found",
+		"http://plain.test/x":     "its name was not found",
+		"https://loopback.test/x": errInternal.Error(),
+	} {
+		if err := p.Post(t.Context(), secret(url), sheaf.Secret{}, sheaf.Notification{}, time.Now()); fmt.Sprint(err) != want {
+			t.Errorf("%s: got %v, want %s", url, err, want)
+		}
+	}
+	proxy.Close()
+	err := p.Post(t.Context(), secret("https://chat.test/x"), sheaf.Secret{}, sheaf.Notification{}, time.Now())
+	if want := "the proxy in HTTPS_PROXY cannot be reached"; fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }
 
