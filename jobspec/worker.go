@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -42,13 +44,11 @@ func (c *checker) worker(j *sheaf.Job) {
 		c.fail(path, "a worker cannot get its items on stdin", "", "leave out stdin, and open the paths in the request's items")
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.Config)) {
-		var found string
-		if sheaf.RefersToAny(&sheaf.Task{Config: map[string]any{name: t.Config[name]}}, func(ref string) bool {
-			found = ref
-			return isItemReference(ref) || ref == "partition.index" || ref == "execution.id" || ref == "attempt"
-		}) {
-			c.fail("task.config."+name, fmt.Sprintf("${%s} cannot be used in the config of a worker, which handles many partitions", found),
-				"", "read it from the request: its items, row or env")
+		c.workerConstant("task.config."+name, "config", t.Config[name])
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.Env)) {
+		if strings.HasPrefix(name, shellscript.ValuePrefix) { // it stands for a reference in the script
+			c.workerConstant("task.config.args", "script", t.Env[name])
 		}
 	}
 	for _, name := range []string{sheaf.WorkerInVariable, sheaf.WorkerOutVariable} {
@@ -65,6 +65,18 @@ func (c *checker) worker(j *sheaf.Job) {
 		c.template(fmt.Sprintf("%s.row[%q]", path, name), w.Row[name]) // like an element of a list, it is repeated for each row
 	}
 	c.template(path+".out", w.Out)
+}
+
+// workerConstant checks that a value, which a worker gets at its start, is the same for all partitions.
+func (c *checker) workerConstant(path, kind string, value any) {
+	var found string
+	if sheaf.RefersToAny(&sheaf.Task{Config: map[string]any{"": value}}, func(ref string) bool {
+		found = ref
+		return isItemReference(ref) || ref == "partition.index" || ref == "execution.id" || ref == "attempt"
+	}) {
+		c.fail(path, fmt.Sprintf("${%s} cannot be used in the %s of a worker, which handles many partitions", hclReference(found), kind),
+			"", "read it from the request: its items, row or env")
+	}
 }
 
 func (w *writer) worker(x *sheaf.Worker) {

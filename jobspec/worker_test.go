@@ -22,6 +22,8 @@ func TestWorkerErrors(t *testing.T) {
 		"isolation = \"partition\"\n" + task(exec, "worker {}"):                                "cannot be used with a worker",
 		task(`driver = "exec"`, `config { command = "x${attempt}" }`, "worker {}"):             "${attempt} cannot be used",
 		task(`driver = "wasm"`, `config { module = "/m.wasm" }`, "worker {}"):                  "does not support workers",
+		"shell = \"echo ${attempt}\"\n" + task("worker {}"):                                    "job.hcl:2:9: ${attempt} cannot be used",
+		"shell = \"echo ${job.id}\"\n" + task(`env = { A = "${attempt}" }`, "worker {}"):       "<nil>",
 	} {
 		src := Source{Name: "job.hcl", Dir: "/p", Data: []byte("job \"j\" {\n" + job + "}")}
 		if _, _, err := Parse(t.Context(), src, Options{Drivers: schema.BuiltIn()}); !strings.Contains(fmt.Sprint(err), want) {
