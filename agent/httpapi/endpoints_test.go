@@ -208,6 +208,8 @@ func (s *testAgent) testEndpoints(t *testing.T) {
 		{"POST", "/v1/jobs", "{}", 405, `"limit":"GET, PUT"`},
 		{"DELETE", "/v1/nodes", "", 405, `"limit":"GET"`},
 		{"PUT", "/v1/jobs", `{"job":{},"x":1}`, 400, `"detail":"key \"x\" is unknown","field":"x"`},
+		{"PUT", "/v1/jobs", `{"name":"x","task":{}}`, 400, `must be inside {\"job\": …}`},
+		{"POST", "/v1/inputs/preview", `{"name":"x","task":{}}`, 400, `must be inside {\"job\": …}`},
 		{"PUT", "/v1/jobs", `{"job":{},"hold":1}`, 400, `"field":"hold"`},
 		{"PUT", "/v1/jobs", `{"id":"a","id":"b","job":{}}`, 400, `"field":"id"`},
 		{"PUT", "/v1/jobs", `{"job":{"name":"x","name":"y"}}`, 400, `"field":"name"`},

@@ -30,7 +30,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 		Limit int             `json:"limit"`
 		Diff  bool            `json:"diff"`
 	}
-	if err := sheaf.DecodeStrict(in.RawBody, &req); err != nil {
+	if err := decodeRequest(in.RawBody, &req); err != nil {
 		return err
 	}
 	parsed, err := a.readJob(r.Context(), req.Job, in.InNamespace, "")

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"reflect"
 	"strings"
 	"syscall"
 
@@ -132,12 +133,26 @@ func (p *Problem) setLocation(d *huma.ErrorDetail) {
 
 // decodeBody decodes a request body strictly. huma keeps only the message of an error, so the message is the problem as JSON.
 func decodeBody(data []byte, v any) error {
-	err := sheaf.DecodeStrict(data, v)
+	err := decodeRequest(data, v)
 	if err == nil {
 		return nil
 	}
 	encoded, _ := json.Marshal(toProblem(err)) // has only strings and an int
 	return errors.New(string(encoded))
+}
+
+// decodeRequest is [sheaf.DecodeStrict], and recognizes a job that is sent without the request around it.
+func decodeRequest(data []byte, v any) error {
+	err := sheaf.DecodeStrict(data, v)
+	if err == nil {
+		return nil
+	}
+	var keys struct{ Job, Task json.RawMessage }
+	isBareJob := json.Unmarshal(data, &keys) == nil && keys.Job == nil && keys.Task != nil
+	if request := reflect.ValueOf(v).Elem(); isBareJob && request.Kind() == reflect.Struct && request.FieldByName("Job").IsValid() {
+		return sheaf.Invalid.New(`the body is a job, which must be inside {"job": …}`).WithField("job")
+	}
+	return err
 }
 
 func init() {
