@@ -101,14 +101,24 @@ func ServePipe(ctx context.Context, pipe io.ReadWriteCloser, token string, leave
 	})
 	for {
 		conn, err := session.Accept()
-		if slices.ContainsFunc(framingErrors, func(target error) bool { return errors.Is(err, target) }) {
-			return ErrForeignOutput
-		}
 		if err != nil {
-			return nil //nolint:nilerr // the pipe has ended
+			return closeSession(session)
 		}
 		served.Go(func() { serve(conn) })
 	}
+}
+
+// closeSession returns [ErrForeignOutput] if a framing error has ended a session. Only Accept reveals that error, and it may first fail
+// with another one for each stream in its backlog.
+func closeSession(session *yamux.Session) error {
+	_ = session.Close() // it never fails
+	for range pipeConfig().AcceptBacklog + 1 {
+		_, err := session.Accept()
+		if slices.ContainsFunc(framingErrors, func(target error) bool { return errors.Is(err, target) }) {
+			return ErrForeignOutput
+		}
+	}
+	return nil
 }
 
 // pipeConfig disables yamux's keepalive: gRPC's own detects a dead peer, and the pipe may recover.

@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net"
 	"reflect"
@@ -54,5 +55,20 @@ func TestServePipeReportsWhatAnotherProgramPrinted(t *testing.T) {
 	}()
 	if err := ServePipe(t.Context(), near, "token", nil, nil); err == nil || !strings.Contains(err.Error(), "not available") {
 		t.Errorf("got %v, want an error with the program's last line", err)
+	}
+}
+
+// TestServePipeReportsNoiseAfterNewStream: the error was lost if the noise arrived before the client's connection was accepted.
+func TestServePipeReportsNoiseAfterNewStream(t *testing.T) {
+	const newStream = "\x00\x01\x00\x01" + "\x00\x00\x00\x01" + "\x00\x00\x00\x00" // a window update with SYN
+	for range 50 {
+		near, far := net.Pipe()
+		go func() {
+			_, _ = io.CopyN(io.Discard, far, int64(len("token\n")))
+			_, _ = io.WriteString(far, pipeGreeting+newStream+"your quota is nearly used up\n")
+		}()
+		if err := ServePipe(t.Context(), near, "token", nil, func(net.Conn) {}); !errors.Is(err, ErrForeignOutput) {
+			t.Fatalf("got %v, want %v", err, ErrForeignOutput)
+		}
 	}
 }
