@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -139,6 +140,11 @@ func newGroup(name, short string, commands ...*cobra.Command) *cobra.Command {
 func unknownCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
+	}
+	if args[0] == "help" {
+		words := slices.Insert(strings.Fields(c.CommandPath()), 1, "help")
+		return exit.Usagef("unknown command %q for %q: did you mean `%s`?", args[0], c.CommandPath(),
+			phrase.ShellJoin(append(words, args[1:]...)))
 	}
 	if sub := findInGroups(c, args[0]); sub != nil {
 		return exit.Usagef("unknown command %q for %q: did you mean `%s`?", args[0], c.CommandPath(), sub.CommandPath())

@@ -40,6 +40,8 @@ func TestUsageErrors(t *testing.T) {
 		{"status x", "did you mean `agent job status`"},
 		{"results -o result x", "did you mean `agent job results`"},
 		{"drain node", "did you mean `agent node drain`"},
+		{"job help", "did you mean `agent help job`"},
+		{"acl token help create", "did you mean `agent help acl token create`"},
 		{"job", "needs a command"},
 		{"job -version", "unknown flag"},
 		{"job run", "takes one file"},
