@@ -129,6 +129,7 @@ func (j *jobRunCommand) selectTarget(c *cobra.Command) (kind target.Kind, argume
 		}
 	}
 	j.On = kind.Traits
+	j.On.ByName = on != ""
 	switch {
 	case !j.On.Standing && j.Hold:
 		return kind, "", exit.Usagef("%s and -hold cannot be combined: nobody could release the run", j.On.Flag())
@@ -139,7 +140,7 @@ func (j *jobRunCommand) selectTarget(c *cobra.Command) (kind target.Kind, argume
 	j.targets.WarnIgnored(j.Env, kind)
 	b := j.Builder
 	j.ConfigureBuilder()
-	b.Local, b.IsLasting = j.On.Local, b.IsLasting && !j.printOnly
+	b.Local, b.TargetFlag, b.IsLasting = j.On.Local, j.On.Flag(), b.IsLasting && !j.printOnly
 	if hasOwnFiles := j.On.Remote && !j.On.SharedFS; on != "" && hasOwnFiles && (j.On.Standing || !j.printOnly) {
 		b.Upload = true
 	}

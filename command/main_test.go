@@ -42,6 +42,8 @@ func TestUsageErrors(t *testing.T) {
 		{"drain node", "did you mean `agent node drain`"},
 		{"job help", "did you mean `agent help job`"},
 		{"acl token help create", "did you mean `agent help acl token create`"},
+		{"job run -on local -hold -- true", "-on local and -hold cannot"},
+		{"job run -local -hold -- true", "-local and -hold cannot"},
 		{"job", "needs a command"},
 		{"job -version", "unknown flag"},
 		{"job run", "takes one file"},

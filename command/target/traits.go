@@ -10,6 +10,8 @@ import (
 type Traits struct {
 	// Name is the value of -on, without its argument.
 	Name string
+	// ByName means that the user has written -on, although the target may have a flag of its own.
+	ByName bool
 	// Local means that tasks are plain children of this process.
 	Local bool
 	// Remote means that tasks run on other machines, which may be lost.
@@ -28,7 +30,7 @@ type Traits struct {
 
 // Flag returns the flag of `agent job run` that selects the target.
 func (t Traits) Flag() string {
-	if t.Local {
+	if t.Local && !t.ByName {
 		return "-local"
 	}
 	return "-on " + t.Name

@@ -38,6 +38,8 @@ type Builder struct {
 	IsLasting bool
 	// Local means that the job runs on this machine, so a missing program is an error.
 	Local bool
+	// TargetFlag is the flag that has selected this machine, for messages.
+	TargetFlag string
 	// Upload means that the inputs, modules and image archives that are paths are on this machine, and travel with the job.
 	Upload bool
 	// Image is the value of -image beside a jobspec. The caller applies it after checking the scripts.

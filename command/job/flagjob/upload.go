@@ -47,7 +47,7 @@ func hasLocalFiles(job *sheaf.Job) bool {
 // WarnNoUpload warns if -upload has no effect on the jobs.
 func (b *Builder) WarnNoUpload(c *cobra.Command, jobs ...*sheaf.Job) {
 	if b.Local {
-		ignored.OnTarget.With("-local").Warn(b.UI, c.Flags(), "upload")
+		ignored.OnTarget.With(b.TargetFlag).Warn(b.UI, c.Flags(), "upload")
 	} else if !slices.ContainsFunc(jobs, hasLocalFiles) {
 		ignored.NoLocalFiles.Warn(b.UI, c.Flags())
 	}
