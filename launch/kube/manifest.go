@@ -143,12 +143,18 @@ func newPodTemplate(group string, container object) object {
 		"containers":      list{container}, "volumes": list{object{"name": "sheaf", "emptyDir": object{}}}}}
 }
 
-// newRelayJob returns a Job that is deleted as soon as it ends.
+// newRelayJob returns a Job that is deleted as soon as it ends. A Job also waits for an injected sidecar, and the relay has no permission
+// to delete anything. So at its exit it exceeds the limit of a volume, for which the kubelet evicts the pod.
 func (t *template) newRelayJob() object {
-	helper := t.newHelper(relayContainer, "until [ -e agent ]; do sleep 0.05; done; exec "+pod.AgentFile+" plugin "+relay.Name)
+	const dir = "/.sheaf-exit"
+	script := fmt.Sprintf("trap 'head -c 2097152 /dev/urandom > %s/full' EXIT; until [ -e agent ]; do sleep 0.05; done; %s plugin %s",
+		dir, pod.AgentFile, relay.Name)
+	helper := merge(t.newHelper(relayContainer, script), object{"volumeMounts": list{object{"name": "sheaf-exit", "mountPath": dir}}})
+	volume := object{"name": "sheaf-exit", "emptyDir": object{"sizeLimit": "1Mi"}}
+	relayPod := merge(newPodTemplate(t.name, helper), object{"spec": object{"volumes": list{volume}}})
 	return merge(object{"apiVersion": "batch/v1", "kind": "Job", "metadata": object{"name": t.name}, "spec": object{"backoffLimit": 0,
 		"ttlSecondsAfterFinished": 0, "activeDeadlineSeconds": int(relayLease.Seconds()),
-		"template": merge(newPodTemplate(t.name, helper), t.helperPatch())}}, t.userMetadata())
+		"template": merge(relayPod, t.helperPatch())}}, t.userMetadata())
 }
 
 func (t *template) newSecret(name string, owner list, data object) object {

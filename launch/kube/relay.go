@@ -22,8 +22,7 @@ import (
 const (
 	// uploadTimeout bounds one attempt at sending the agent, at 100 kB/s. uploadAttempts ride out a cut connection.
 	uploadTimeout, uploadAttempts = 10 * time.Minute, 3
-	// relayLease is how long the relay's Job lasts unless this process extends it. The relay ends sooner without its launcher, but a Job
-	// also waits for a sidecar.
+	// relayLease is how long the relay's Job lasts unless this process extends it, until the relay has the agent.
 	relayLease = 15 * time.Minute
 )
 
@@ -59,13 +58,26 @@ func (r *relayJob) open(ctx context.Context, t *template) (owner list, err error
 	return owner, nil
 }
 
+// extendLease removes the Job's deadline once the relay has the agent, which ends by itself without its pipe. A pipe outlasts the user's
+// login, but an extension needs that.
 func (r *relayJob) extendLease(ctx context.Context) {
-	for began := time.Now(); wait.Sleep(ctx, relayLease/3) == nil; {
+	for began := time.Now(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.agentSent:
+		case <-time.After(relayLease / 3):
+		}
+		var deadline any
 		err := r.retry(ctx, func() error {
-			patch := object{"spec": object{"activeDeadlineSeconds": int((time.Since(began) + relayLease).Seconds())}}
-			return r.call(ctx, http.MethodPatch, "jobs/"+r.name, nil, patch, nil)
+			if deadline = nil; r.isSending() {
+				deadline = int((time.Since(began) + relayLease).Seconds())
+			}
+			return r.call(ctx, http.MethodPatch, "jobs/"+r.name, nil, object{"spec": object{"activeDeadlineSeconds": deadline}}, nil)
 		})
-		if err != nil && ctx.Err() == nil {
+		if err == nil && deadline == nil {
+			return
+		} else if err != nil && ctx.Err() == nil {
 			r.Say("extend the deadline of the relay's Job: " + err.Error())
 		}
 	}
@@ -145,6 +157,7 @@ func (r *relayJob) sendAgent(ctx context.Context) error {
 		return fmt.Errorf("send the agent to the relay: %w", err)
 	}
 	r.hasAgent.Store(true)
+	wait.Notify(r.agentSent)
 	return nil
 }
 

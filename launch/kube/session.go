@@ -55,7 +55,7 @@ type session struct {
 func newSession(supplier *Supplier, c *client, pool sheaf.PoolStatus) *session {
 	s := &session{Supplier: supplier, client: c, name: randomName("sheaf"), first: pool, started: make(chan struct{})}
 	if c.proxy != nil {
-		s.gateway = &relayJob{session: s, executor: executor{client: c}}
+		s.gateway = &relayJob{session: s, executor: executor{client: c}, agentSent: make(chan struct{}, 1)}
 	} else {
 		s.gateway = &ownPod{session: s}
 	}
