@@ -11,7 +11,8 @@ import (
 
 // peers keeps one connection to each other node.
 type peers struct {
-	cfg Config
+	cfg    Config
+	leader func() string // its address, or ""
 
 	mu    sync.Mutex
 	conns map[string]*grpc.ClientConn // by address
@@ -36,13 +37,14 @@ func (p *peers) node(id sheaf.NodeID) (wire.NodesClient, func(), error) {
 	return client, func() {}, err
 }
 
-// region returns a client for the outputs of another region, which this region's servers relay.
+// region returns a client for the outputs of another region, which this region's leader relays. A follower would deny them until
+// it has learned that this node needs them.
 func (p *peers) region(region string) (wire.NodesClient, func(), error) {
-	servers := p.cfg.Discovery.Servers()
-	if len(servers) == 0 {
+	leader := p.leader()
+	if leader == "" {
 		return nil, nil, sheaf.Unavailable.Errorf("outputs are stored in region %s, and no server is known that can read them", region)
 	}
-	conn, err := p.dial(servers[0], p.cfg.dialServer)
+	conn, err := p.dial(leader, p.cfg.dialServer)
 	if err != nil {
 		return nil, nil, err
 	}

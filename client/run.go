@@ -201,7 +201,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		Logger:  c.cfg.Logger,
 	})
 	p.executor.Link.Attach(p.session)
-	resultReader.Leader = p.session.Leader
+	resultReader.Leader, p.peers.leader = p.session.Leader, p.session.LeaderAddress
 	p.source = serve.Source{
 		Node:                c.id,
 		Store:               p.store,

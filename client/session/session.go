@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -85,6 +86,8 @@ type Session struct {
 	number  uint64
 	changed chan struct{}           // closed and replaced when the two above change
 	cancel  context.CancelCauseFunc // cancels the current attempt or stream; nil between them
+
+	leaderAddress atomic.Value // a string
 }
 
 // silentServer is a former leader that is avoided for a while.
@@ -114,6 +117,12 @@ func (s *Session) Leader(ctx context.Context) (wire.ServersClient, uint64, error
 			return nil, 0, ctx.Err()
 		}
 	}
+}
+
+// LeaderAddress returns the address of the server that has last welcomed the node, or "". Its state has all that the node was assigned.
+func (s *Session) LeaderAddress() string {
+	address, _ := s.leaderAddress.Load().(string)
+	return address
 }
 
 func (s *Session) set(leader wire.ServersClient, number uint64) {
@@ -295,6 +304,7 @@ func (s *Session) runStream(ctx context.Context, address string) (welcomed bool,
 	if err != nil {
 		return false, trailerValue(stream.Trailer(), leaderTrailer), err
 	}
+	s.leaderAddress.Store(address)
 	s.set(servers, number)
 	defer s.set(nil, 0)
 	if err := s.cfg.Handler.Receive(ctx, first); err != nil {

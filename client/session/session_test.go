@@ -173,6 +173,9 @@ func TestFollowsTheLeader(t *testing.T) {
 	if err != nil || number != 7 {
 		t.Errorf("got session %d, %v; want 7", number, err)
 	}
+	if address := s.LeaderAddress(); address != leader {
+		t.Errorf("got the leader's address %q, want %q", address, leader)
+	}
 	if h := (<-got).GetHello(); h.GetSession() != 7 || h.GetBootId() != "b" {
 		t.Errorf("got hello %v, want session 7 and boot b", h)
 	}

@@ -105,6 +105,9 @@ func largeOutputsElsewhere(f *federation, t *testing.T) {
 	if got, want := f.us.Leader().MustRun("job", "explain", "large"), "it is another region"; !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to contain %q", got, want)
 	}
+	if first := f.us.Servers[0]; f.us.Leader() == first { // clients asked the first server, which denied what it had not learned yet
+		first.MustRun("operator", "raft", "transfer-leadership")
+	}
 	f.us.Submit("compare", fmt.Sprintf(`job "compare" {
   count = 4
   input "i" {
