@@ -21,3 +21,6 @@ const (
 
 // MsgBackground begins the reason of a run with a task that waits for a background process.
 const MsgBackground = "after the end of its command, "
+
+// MsgNoDisk is part of the reason of a run whose executions need more disk than a node has.
+const MsgNoDisk = " of disk, the node has "

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
@@ -32,6 +33,8 @@ type fakeTarget struct {
 	status   sheaf.RunStatus
 	onWatch  func() // may be nil
 	rejected string // the name of a job whose submission fails
+	waiting  []string
+	agent    *localagent.Agent
 
 	mu        sync.Mutex
 	calls     []string
@@ -88,7 +91,7 @@ func (f *fakeTarget) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case f.onWatch != nil:
 		f.onWatch()
 	}
-	_ = json.NewEncoder(w).Encode(run) // the command may have stopped watching
+	_ = json.NewEncoder(w).Encode(sheaf.RunSummary{RunStub: run, Waiting: f.waiting}) // the command may have stopped watching
 }
 
 func (*fakeTarget) Slots() (int, bool) { return 0, false }
@@ -100,7 +103,7 @@ func (f *fakeTarget) Connect(_ context.Context, _ target.Work, use func(target.C
 
 func (f *fakeTarget) Client() *api.Client { return f.client }
 
-func (*fakeTarget) Agent() *localagent.Agent { return nil }
+func (f *fakeTarget) Agent() *localagent.Agent { return f.agent }
 
 func (f *fakeTarget) Submit(_ context.Context, req api.SubmitRequest) (reply api.SubmitReply, err error) {
 	f.record("submit", req.ID)
@@ -192,6 +195,20 @@ func TestInterrupt(t *testing.T) {
 			f.checkCalls(t, c.calls...)
 		})
 	}
+}
+
+// TestFullDisk: a local run waited forever for the space that its own outputs took.
+func TestFullDisk(t *testing.T) {
+	defer func(before time.Duration) { diskPollInterval = before }(diskPollInterval)
+	diskPollInterval = time.Millisecond
+	r, _ := newRunner(t, target.Traits{Name: "local", Local: true})
+	r.Timeout = 5 * time.Second
+	f := newFakeTarget(t, sheaf.RunRunning)
+	f.waiting, f.agent = []string{"one execution needs 256MiB" + sheaf.MsgNoDisk + "40MiB"}, &localagent.Agent{Dir: "/small"}
+	if err := r.Run(t.Context(), f, newJobs("a")); exit.Code(err) != exit.Unplaced || !strings.Contains(err.Error(), "/small") {
+		t.Errorf("got %v with exit code %d, want the directory and %d", err, exit.Code(err), exit.Unplaced)
+	}
+	f.checkCalls(t, "connect", "while", "submit a", "last a", "flush a", "stop a")
 }
 
 // TestPipelineStartsWhole: all runs are created on hold, with the flags applied, and are released from the last to the first.

@@ -137,7 +137,7 @@ func (s *session) follow(ctx context.Context) error {
 // watch returns when all runs have ended, also those that repeat a job with the files that it has missed.
 func (s *session) watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 	for {
-		runs, err := s.layout.watch(ctx)
+		runs, err := s.watchWhileDiskLasts(ctx)
 		if err != nil {
 			return runs, err
 		}

@@ -82,6 +82,8 @@ type Agent struct {
 	Checkpoints func(sheaf.RunID) iter.Seq2[int, agent.RestoreFunc]
 	// GotCheckpoints reports whether a transient client may have saved one at any time.
 	GotCheckpoints func() bool
+	// Dir contains its data. DirVariable is the variable that chooses Dir.
+	Dir, DirVariable string
 
 	busy       func(context.Context) bool
 	flush      func(context.Context)
@@ -150,7 +152,7 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 		return cmp.Or(agentError(running, opts), errStopped)
 	}
 	// If the agent ends first, use is abandoned, because it would wait for a reply for ever.
-	err = exit.WithGrace(running, 0, nil, func() error { return useAgent(ctx, a, job, use) })
+	err = exit.WithGrace(running, 0, nil, func() error { return useAgent(ctx, a, job, opts, use) })
 	stoppedEarly := running.Err() != nil
 	stop()
 	<-running.Done()
@@ -201,7 +203,7 @@ func newAgent(job *sheaf.Job, opts Options, serverDir, clientDir string) (*agent
 }
 
 // useAgent calls use. After an interrupt it waits only for a grace period.
-func useAgent(ctx context.Context, a *agent.Agent, job *sheaf.Job, use func(*Agent) error) error {
+func useAgent(ctx context.Context, a *agent.Agent, job *sheaf.Job, opts Options, use func(*Agent) error) error {
 	client, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err != nil {
 		return err
@@ -218,6 +220,9 @@ func useAgent(ctx context.Context, a *agent.Agent, job *sheaf.Job, use func(*Age
 		busy:           a.Busy,
 		flush:          a.Flush,
 		saveGrace:      saveGrace(job),
+	}
+	if local.Dir, local.DirVariable = opts.location(); opts.DataDir == "" {
+		local.Dir = filepath.Dir(a.ClientDir()) // without TMPDIR, it is the largest of several
 	}
 	return exit.WithGrace(ctx, interruptGrace+local.saveGrace, local.mustFinish.Load, func() error { return use(local) })
 }
