@@ -59,8 +59,8 @@ func (n *node) calendar(s *state.Slice, name string) periodic.Calendar {
 		}
 	}
 	if p := n.parameter(name); p == nil || p.From != "" {
-		if i := slices.IndexFunc(n.leads, func(up *node) bool { return up.hasValue(name) }); i >= 0 {
-			return n.leads[i].calendar(s, name)
+		if up := n.leadWith(name); up != nil {
+			return up.calendar(s, name)
 		}
 	}
 	return periodic.NewCalendar(n.spec(), name)

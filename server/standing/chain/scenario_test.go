@@ -26,13 +26,14 @@ const month = "1999-11-"
 // TestScenarios plays the files of testdata on a state machine, without loops or clocks. Runs are named a1, a2 and so on. The lines are:
 //
 //	job NAME [feed] [follows=a,b] [from=a] [attempts=N]   store a job; a feed has the parameter day, and from takes that from an input
+//	job NAME monthly                                      store a feed whose schedule gives only the first day of a month
 //	deliver NAME [DAY]                                    a first job runs, and succeeds
 //	start NAME                                            the first step of the job's plan starts
 //	succeed RUN, fail RUN                                 a run ends
 //	step NAME                                             start and succeed
 //	skip NAME DAY, delete RUN, remove NAME                a user does that
 //	miss NAME DAY                                         the scheduled start of a day is not made
-//	backfill NAME [outdated]: JOB DAY REASON; …           check what a backfill starts next
+//	backfill NAME [outdated|DAY]: JOB DAY REASON; …       check what a backfill starts next
 //	kept NAME: RUN; RUN                                   check which of the job's runs may not expire
 //	plan NAME: ITEM; ITEM                                 check the steps, waits and remakes of the job's plan
 //	status NAME: DAY STATE; DAY STATE                     check its slices
@@ -138,7 +139,7 @@ func (s *scenario) play(line string) {
 		s.apply(&fsm.StartStanding{Namespace: "default", Name: name, Version: s.standing(name).Version, Skip: "missed",
 			Missed: []*fsm.MissedSlice{{Slice: fsm.NewSliceRecord(day(args), nil), DueMs: 1}}})
 	case "backfill":
-		s.check(s.describeBackfill(name, slices.Contains(args, "outdated")), want)
+		s.check(s.describeBackfill(name, args), want)
 	case "kept":
 		s.check(s.keptRuns(name), want)
 	case "plan":
@@ -180,6 +181,9 @@ func (s *scenario) storeJob(name string, settings []string) {
 		switch key, value, _ := strings.Cut(setting, "="); key {
 		case "feed":
 			job.Parameters = []sheaf.JobParameter{{Name: "day"}}
+		case "monthly":
+			job.OnRequest, job.Periodic = false, &sheaf.Periodic{Cron: "0 3 1 * *"}
+			job.Parameters = []sheaf.JobParameter{{Name: "day", Default: new("${schedule.date}")}}
 		case "from":
 			job.Parameters = []sheaf.JobParameter{{Name: "day", From: value}}
 		case "attempts":
@@ -194,7 +198,11 @@ func (s *scenario) storeJob(name string, settings []string) {
 	}
 	jobJSON, err := json.Marshal(job)
 	s.must(err)
-	s.apply(&fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PUT, Namespace: "default", Name: name, JobJson: jobJSON})
+	c := &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PUT, Namespace: "default", Name: name, JobJson: jobJSON}
+	if job.Periodic != nil {
+		c.NextMs = 1
+	}
+	s.apply(c)
 }
 
 // plan returns the plan of a job, and checks that the cursor of the last one does not change it.
@@ -300,8 +308,12 @@ func (s *scenario) describeStatus(name string) (items []string) {
 	return items
 }
 
-func (s *scenario) describeBackfill(name string, outdated bool) (items []string) {
-	plan, err := s.env().Backfill(s.standing(name), sheaf.BackfillRequest{Outdated: outdated})
+func (s *scenario) describeBackfill(name string, args []string) (items []string) {
+	req := sheaf.BackfillRequest{Outdated: slices.Contains(args, "outdated")}
+	if len(args) > 0 && !req.Outdated {
+		req.Slices = []sheaf.Params{day(args)}
+	}
+	plan, err := s.env().Backfill(s.standing(name), req)
 	s.must(err)
 	for _, slice := range plan.Slices {
 		for _, start := range slice.Starts {
