@@ -41,6 +41,7 @@ type Sample struct {
 // runSample sums up the samples of one run.
 type runSample struct {
 	tasks, busy, staging int
+	loading              int // workers; they are not among the tasks, because their load says nothing about their items
 	oldest               time.Duration
 }
 
@@ -73,6 +74,9 @@ func (c *Core) Sampled(driver string, samples []Sample, available int64, elapsed
 func (s runSample) plus(e *Execution, now time.Time) runSample {
 	u := e.usage()
 	switch {
+	case u.isSampled && e.isLoading():
+		u.isSampled = false
+		s.loading++
 	case u.isSampled:
 		u.isSampled = false
 		s.tasks++
@@ -81,7 +85,7 @@ func (s runSample) plus(e *Execution, now time.Time) runSample {
 		}
 		if !e.Started.IsZero() {
 			s.oldest = max(s.oldest, now.Sub(e.Started))
-		} else { // its worker is loading
+		} else { // its worker waits for its inputs
 			s.oldest = max(s.oldest, now.Sub(e.Begun))
 		}
 	case e.Phase == Staging && !e.isStaged && now.Sub(e.Begun) >= slowStaging:
@@ -90,6 +94,9 @@ func (s runSample) plus(e *Execution, now time.Time) runSample {
 	return s
 }
 
+// isLoading reports whether e waits only for its worker to become ready.
+func (e *Execution) isLoading() bool { return e.Worker != nil && e.isStaged && e.Started.IsZero() }
+
 // NextSample returns the time until the tasks of a driver should be sampled. ok is false if it has none that are measured.
 func (c *Core) NextSample(driver string) (delay time.Duration, ok bool) {
 	for e := range c.live {
@@ -97,7 +104,7 @@ func (c *Core) NextSample(driver string) (delay time.Duration, ok bool) {
 		if r.Driver != driver || !r.IsMeasured() || !e.holdsCompute {
 			continue
 		}
-		isNew := r.width.observed < firstSamples && r.width.duration == 0 && r.running > 0
+		isNew := r.width.observed < firstSamples && r.width.duration == 0 && r.running > 0 && !e.isLoading()
 		if r.Measured.Cores > 0 && r.waiting() > 0 && (isNew || r.width.isRising) {
 			return FastSampleInterval, true
 		}

@@ -106,11 +106,10 @@ func (c *Core) startThrottled(now time.Time) {
 func (c *Core) observe(r *Run, s runSample, elapsed time.Duration) {
 	w, cores := &r.width, float64(r.Measured.Cores)
 	w.hasLong, w.isRising = s.oldest >= briefTask, false
-	isShort := w.duration > 0 && w.duration < shortTask && !w.hasLong
-	if s.tasks > 0 {
+	if s.tasks+s.loading > 0 {
 		w.stalled += elapsed
 	}
-	if s.tasks > 0 && !isShort && cores > 0 {
+	if s.tasks > 0 && !r.hasShortTasks() && cores > 0 {
 		w.observed += elapsed
 		window := min(max(w.duration, s.oldest, minBusyWindow), maxBusyWindow, w.observed)
 		w.idle += min(float64(elapsed)/float64(window), 1) * (1 - float64(s.busy)/float64(s.tasks) - w.idle)
@@ -128,6 +127,11 @@ func (c *Core) observe(r *Run, s runSample, elapsed time.Duration) {
 	}
 }
 
+// hasShortTasks reports whether tasks of r are cheap to start in excess. Workers never are, because each must load.
+func (r *Run) hasShortTasks() bool {
+	return r.WorkerKey == "" && r.width.duration > 0 && r.width.duration < shortTask && !r.width.hasLong
+}
+
 // observeExit updates the width after a task has run for some time.
 func (c *Core) observeExit(r *Run, took time.Duration) {
 	const smoothing = 4
@@ -138,7 +142,7 @@ func (c *Core) observeExit(r *Run, took time.Duration) {
 		w.duration = took
 	}
 	w.duration += (took - w.duration) / smoothing
-	if r.Measured.Cores > 0 && w.duration < shortTask && !w.hasLong {
+	if r.Measured.Cores > 0 && r.hasShortTasks() {
 		w.tasks = min(r.maxRunning()+1, c.account.Slots(r.Need))
 	}
 }

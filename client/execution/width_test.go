@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -79,5 +80,47 @@ func TestThrottledStartAfterDriverHasEnded(t *testing.T) {
 	}
 	if fx := effects(n.Core, now); len(started) != 2 || len(fx.Prepare) != 1 {
 		t.Errorf("got %d starts and then %d preparations, want 2, and 1 for the staged executions", len(started), len(fx.Prepare))
+	}
+}
+
+// TestWidthOfWorkers: workers that waited while they loaded, or had short items, were started until the node was full.
+func TestWidthOfWorkers(t *testing.T) {
+	const step, load = 10 * time.Millisecond, time.Second
+	for name, tt := range map[string]struct {
+		item   time.Duration
+		isBusy bool
+		want   int
+	}{
+		"computing":       {200 * time.Millisecond, true, 2},
+		"short computing": {2 * step, true, 2},
+		"waiting":         {200 * time.Millisecond, false, 40},
+		"short waiting":   {2 * step, false, 40},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, readyAt := newMeasuredNode(), map[*Worker]time.Time{}
+			n.behaviors[addPreparedRun(n.Core, spec("r", unstated, func(s *Spec) { s.WorkerKey = "k" }), 100_000, t0)] =
+				behavior{duration: tt.item}
+			for ; n.now.Sub(t0) < 7*load; n.now = n.now.Add(step) {
+				n.applyEffects()
+				var samples []Sample
+				for e := range n.running {
+					if readyAt[e.Worker].IsZero() {
+						readyAt[e.Worker] = n.now.Add(load)
+						n.AwaitWorker(e)
+					}
+					samples = append(samples, Sample{Worker: e.Worker, Busy: tt.isBusy && e.Phase == Running, Memory: mib})
+					if e.Phase == Running && n.now.Sub(e.Started) >= tt.item {
+						n.end(e, &driverpb.Exited{})
+					} else if e.Phase == Staging && n.now.After(readyAt[e.Worker]) {
+						samples[len(samples)-1].Busy = tt.isBusy
+						n.WorkerReady(e, load, n.now)
+					}
+				}
+				n.Sampled("mock", samples, 4096*mib, step, n.now)
+			}
+			if len(readyAt) != tt.want {
+				t.Errorf("got %d workers, want %d", len(readyAt), tt.want)
+			}
+		})
 	}
 }
