@@ -3,6 +3,7 @@ package bucket
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 
@@ -15,6 +16,8 @@ const (
 	markerDir = ".sheaf-uploads"
 	// executionKey is the metadata that tells the object of a pending upload from any other of its name.
 	executionKey = "Sheaf-Execution"
+	// lateReplyTimeout is how long a cancelled request for an upload waits for its reply. It covers several retransmissions.
+	lateReplyTimeout = time.Minute
 )
 
 func markerName(run sheaf.RunID, name string) string {
@@ -27,10 +30,42 @@ func ProbeName(run sheaf.RunID) string { return markerName(run, probeName) }
 // BeginProbe begins an upload that is never completed. Abort must follow.
 func (b *Prefix) BeginProbe(ctx context.Context, name string) (upload string, err error) {
 	err = b.retry(ctx, "write objects", permWrite, func() error {
-		upload, err = b.core().NewMultipartUpload(ctx, b.bucket, b.prefix+name, b.client.PutOptions(BinaryType))
+		upload, err = b.createUpload(ctx, name, b.client.PutOptions(BinaryType))
 		return err
 	})
 	return upload, err
+}
+
+// createUpload begins an upload. If ctx ends first, the request continues in the background, to learn the upload's ID and abort it. No
+// sweep may follow: the node may have been frozen until after the last one.
+func (b *Prefix) createUpload(ctx context.Context, name string, opts minio.PutObjectOptions) (string, error) {
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
+	type reply struct {
+		upload string
+		err    error
+	}
+	replies := make(chan reply)
+	request, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	go func() {
+		defer cancel()
+		upload, err := b.core().NewMultipartUpload(request, b.bucket, b.prefix+name, opts)
+		select {
+		case replies <- reply{upload, err}:
+		case <-ctx.Done():
+			if err == nil {
+				b.Abort(ctx, name, upload)
+			}
+		}
+	}()
+	select {
+	case r := <-replies:
+		return r.upload, r.err
+	case <-ctx.Done():
+		time.AfterFunc(lateReplyTimeout, cancel)
+		return "", ctx.Err()
+	}
 }
 
 // AnswerProbe fails unless this is the bucket of BeginProbe, and is writable.
@@ -62,7 +97,7 @@ func (b *Prefix) Begin(ctx context.Context, o Object, run sheaf.RunID, execution
 	opts.UserMetadata = map[string]string{executionKey: string(execution)}
 	counted, requests := countRequests(ctx)
 	err = b.retry(ctx, "write "+o.Name, permWrite, func() (err error) {
-		pending.Upload, err = b.core().NewMultipartUpload(counted, b.bucket, b.prefix+o.Name, opts)
+		pending.Upload, err = b.createUpload(counted, o.Name, opts)
 		return err
 	})
 	if err != nil {

@@ -3,6 +3,7 @@ package bucket
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -131,5 +132,38 @@ func TestSweepAfterCancelledUpload(t *testing.T) {
 	}
 	if got := service.IncompleteUploads(t, "lake"); len(got) > 0 {
 		t.Errorf("got the uploads %q, want none", got)
+	}
+}
+
+// TestCancelledBeforeReply: a node that thawed after the sweep of its run left an upload whose ID it had not learned.
+func TestCancelledBeforeReply(t *testing.T) {
+	for _, name := range []string{markerName("run", "a"), "a"} {
+		service, direct := openService(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		b := openEndpoint(t, service.Proxy(t, func(w http.ResponseWriter, r *http.Request) bool {
+			if !r.URL.Query().Has("uploads") || r.URL.Path != "/lake/out/"+name {
+				return false
+			}
+			if _, err := direct.SweepUploads(t.Context(), "run", func(string) bool { return true }); err != nil {
+				t.Error(err)
+			}
+			upload, err := direct.BeginProbe(t.Context(), name)
+			if err != nil {
+				t.Error(err)
+			}
+			cancel()
+			time.Sleep(50 * time.Millisecond)
+			fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%s</UploadId></InitiateMultipartUploadResult>", upload)
+			return true
+		}))
+		if _, err := b.Begin(ctx, textObject("a", "text"), "run", sheaf.NewExecutionID("run", 0, 1)); err == nil {
+			t.Fatal("got an upload, want it cancelled")
+		}
+		for deadline := time.Now().Add(abortTimeout); len(service.IncompleteUploads(t, "lake")) > 0; time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("cancelled at %s: got the uploads %q, want none", name, service.IncompleteUploads(t, "lake"))
+			}
+		}
 	}
 }
