@@ -140,8 +140,17 @@ type Area struct {
 }
 
 // Owner names the area of a driver with a state directory: it distinguishes the agents of one machine, and an agent
-// finds its area again after a restart.
+// finds its area again after a restart. In another mount namespace the same path may be another directory, so the name has its inode.
 func Owner(driver, stateDir string) string {
+	var dir unix.Stat_t
+	if unix.Stat(stateDir, &dir) != nil {
+		return PathOwner(driver, stateDir)
+	}
+	return fmt.Sprintf("%s-%x-%x", PathOwner(driver, stateDir), dir.Dev, dir.Ino)
+}
+
+// PathOwner is the [Owner] of a directory that does not exist, and that of any directory in version 0.9.0.
+func PathOwner(driver, stateDir string) string {
 	h := fnv.New64a()
 	h.Write([]byte(stateDir + containerID()))
 	return fmt.Sprintf("%s-%016x", driver, h.Sum64())

@@ -48,22 +48,31 @@ func removeIfAbandoned(tmp string) error {
 		return nil
 	}
 	work, _ := os.Readlink(filepath.Join(tmp, workLink)) // 0.2.0 has no link
-	(&scratchRoots{work: work, tmp: tmp}).killProcesses()
-	return errors.Join(removeCgroups(work), rmtree.Tree(tmp))
+	r := &scratchRoots{work: work, tmp: tmp}
+	r.killProcesses()
+	// A successor with the same state directory deletes work, and uses the cgroups now.
+	if hasSuccessor := notExist(work) && !notExist(filepath.Dir(work)); work != "" && !hasSuccessor {
+		err = removeCgroups(r.cgroupOwner())
+	}
+	return errors.Join(err, rmtree.Tree(tmp))
 }
 
-// removeCgroups kills and removes the cgroups of the driver that created work, unless a successor with the same state
-// directory, which deletes work, uses them now.
-func removeCgroups(work string) error {
-	stateDir := filepath.Dir(work)
-	if work == "" || notExist(work) && !notExist(stateDir) {
-		return nil
+// cgroupOwner returns the name of the cgroups of the driver that created the roots.
+func (r *scratchRoots) cgroupOwner() string {
+	owner, err := os.Readlink(filepath.Join(r.tmp, ownerLink))
+	if err != nil { // 0.9.0 has no link
+		return cgroup.PathOwner("exec", filepath.Dir(r.work))
 	}
+	return filepath.Base(owner)
+}
+
+// removeCgroups kills and removes the cgroups of a driver that has ended.
+func removeCgroups(owner string) error {
 	tree, err := cgroup.Find()
 	if err != nil {
 		return nil // this user has no cgroups
 	}
-	area, err := tree.Area(cgroup.Owner("exec", stateDir))
+	area, err := tree.Area(owner)
 	if err != nil {
 		return err
 	}

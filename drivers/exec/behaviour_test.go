@@ -290,6 +290,28 @@ func TestKilledDriver(t *testing.T) {
 	}
 }
 
+// TestSameStatePath: agents that had different directories at one path, as in mount namespaces, killed each other's tasks.
+func TestSameStatePath(t *testing.T) {
+	needs.Root(t)
+	state := filepath.Join(t.TempDir(), "state")
+	first := drivertest.Hosted(t, "exec")
+	recoverAt(t, first, state)
+	s := drivertest.Open(t, first)
+	s.Start(shell(t, "r.0.1", "echo $$ ready; exec sleep 1000"))
+	s.Printed("r.0.1", "ready")
+	var pid int
+	if _, err := fmt.Sscan(s.Stdout("r.0.1"), &pid); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(state, state+"-first"); err != nil {
+		t.Fatal(err)
+	}
+	recoverAt(t, drivertest.Hosted(t, "exec"), state)
+	if err := syscall.Kill(pid, 0); err != nil || len(driverCgroups(t, pid)) == 0 {
+		t.Errorf("got %v or no cgroup for the task of the first driver, want it running", err)
+	}
+}
+
 // driverCgroups returns the directories of the driver's cgroups that contain a process.
 func driverCgroups(t *testing.T, pid int) (dirs []string) {
 	t.Helper()

@@ -132,7 +132,7 @@ func (d *Driver) scratchRoots() (*scratchRoots, error) {
 	defer d.mu.Unlock()
 	if d.roots == nil {
 		var err error
-		if d.roots, err = createRoots(d.stateDir, d.TempDir); err != nil {
+		if d.roots, err = createRoots(d.stateDir, d.TempDir, d.areaOwner); err != nil {
 			return nil, err
 		}
 	}
@@ -204,9 +204,11 @@ func (d *Driver) Release(_ context.Context, handle string) error {
 // Recover terminates all leftovers of an earlier driver with the same state directory, and those of this user's
 // killed drivers in TempDir. No execution outlives its driver.
 func (d *Driver) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error) {
+	_ = os.MkdirAll(req.GetStateDir(), rootMode) // it names the cgroups; createRoots reports an error
+	owner := cgroup.Owner("exec", req.GetStateDir())
 	d.mu.Lock()
-	if o := cgroup.Owner("exec", req.GetStateDir()); o != d.areaOwner {
-		d.areaOwner, d.area, d.areaErr = o, nil, nil
+	if owner != d.areaOwner {
+		d.areaOwner, d.area, d.areaErr = owner, nil, nil
 	}
 	d.stateDir = req.GetStateDir()
 	d.mu.Unlock()
@@ -218,7 +220,7 @@ func (d *Driver) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driv
 		}
 	}
 	d.cleanup()
-	if err := errors.Join(removeStaleRoots(req.GetStateDir()), removeAbandoned(d.TempDir)); err != nil {
+	if err := errors.Join(removeStaleRoots(req.GetStateDir(), owner), removeAbandoned(d.TempDir)); err != nil {
 		slog.Warn("files of earlier executions not removed", "error", err)
 	}
 	return &driverpb.RecoverResponse{}, nil

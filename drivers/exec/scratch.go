@@ -34,13 +34,14 @@ const (
 	workPrefix = "work-"
 	tmpPrefix  = "sheaf-exec"
 	linkSuffix = ".tmp"
-	workLink   = "work" // in the root of temporary files; points to the root of working directories
+	workLink   = "work"   // in the root of temporary files; points to the root of working directories
+	ownerLink  = "cgroup" // in the same root; has the name of the driver's cgroups
 )
 
 // createRoots creates the roots for a state directory. Temporary files go to the usual place: its path is
 // short, as sockets need, and accessible to any user that a program changes to. The state directory has a
 // link to them, by which the next driver finds the leftovers of a killed one.
-func createRoots(state, temp string) (_ *scratchRoots, err error) {
+func createRoots(state, temp, owner string) (_ *scratchRoots, err error) {
 	if state == "" {
 		return nil, errors.New("the driver has no state directory: Recover was not called")
 	}
@@ -70,7 +71,8 @@ func createRoots(state, temp string) (_ *scratchRoots, err error) {
 		err = r.lockTemp()
 	}
 	if err == nil { // programs may change their user
-		err = errors.Join(os.Symlink(r.work, filepath.Join(r.tmp, workLink)), os.Chmod(r.work, rootMode), os.Chmod(r.tmp, rootMode))
+		err = errors.Join(os.Symlink(r.work, filepath.Join(r.tmp, workLink)), os.Symlink(owner, filepath.Join(r.tmp, ownerLink)),
+			os.Chmod(r.work, rootMode), os.Chmod(r.tmp, rootMode))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("create the directory for temporary files: %w", err)
@@ -103,8 +105,8 @@ func (r *scratchRoots) remove() error {
 }
 
 // removeStaleRoots deletes the roots of killed drivers with this state directory, and terminates the processes that still
-// use them.
-func removeStaleRoots(state string) error {
+// use them. owner names the cgroups of this driver.
+func removeStaleRoots(state, owner string) error {
 	entries, err := os.ReadDir(state)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -121,6 +123,9 @@ func removeStaleRoots(state string) error {
 			r := &scratchRoots{work: strings.TrimSuffix(path, linkSuffix), tmp: tmp}
 			_ = r.lockTemp() // waits for removeAbandoned in another driver; tmp may be gone
 			r.killProcesses()
+			if earlier := r.cgroupOwner(); earlier != owner {
+				errs = append(errs, removeCgroups(earlier))
+			}
 			errs = append(errs, r.remove())
 		}
 	}

@@ -58,7 +58,7 @@ func killLeftovers(line []string) {
 			continue
 		}
 		args := strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00")
-		if !slices.Equal(args, line) {
+		if !slices.Equal(args, line) || hasOtherDir(filepath.Dir(file), line[len(line)-1]) {
 			continue
 		}
 		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
@@ -66,6 +66,13 @@ func killLeftovers(line []string) {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
+}
+
+// hasOtherDir reports whether a process, given by its directory in /proc, has another directory at a path than this one has.
+func hasOtherDir(proc, path string) bool {
+	theirs, err := os.Stat(filepath.Join(proc, "root", path))
+	own, ownErr := os.Stat(path)
+	return err == nil && (ownErr != nil || !os.SameFile(own, theirs))
 }
 
 // parentPid returns the parent's ID, 0 if the process is gone.
