@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/e2e/rig/port"
 )
 
@@ -199,4 +200,24 @@ func TestAddRegionFlag(t *testing.T) {
 	if got := addRegionFlag(root, "eu", "agent job list"); got != "agent job list" {
 		t.Errorf("with the region in the environment: got %s, want no flag", got)
 	}
+}
+
+// TestReduceInExcludedHome: the reduce waited for a node outside the home, where it never runs.
+func TestReduceInExcludedHome(t *testing.T) {
+	defer startRegions(t)()
+	job := writeFile(t, filepath.Join(t.TempDir(), "job.hcl"), `job "elsewhere" {
+  shell = "true"
+  output "rows" {}
+  reduce "sum" { shell = "true" }
+  constraint {
+    attribute = "${node.region}"
+    operator  = "!="
+    value     = "us"
+  }
+  multiregion {
+    region "us" {}
+    region "eu" {}
+  }
+}`)
+	wantExit(t, exit.OK, "succeeded", "job", "run", "-timeout", "10s", job)
 }

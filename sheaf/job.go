@@ -222,6 +222,9 @@ func (j *Job) Reducing() *Job {
 	out := *j
 	out.Task, out.Outputs = j.Reduce.Task, j.Reduce.Outputs
 	out.Count, out.Split, out.Parallelism, out.Reduce, out.Publish, out.Reuse = 1, nil, nil, nil, nil, false
+	if j.Multiregion != nil { // the reduce runs in the home, even if no partition may
+		out.Constraints = j.ConstraintsInAnyRegion()
+	}
 	out.Inputs = nil
 	for _, o := range j.Outputs {
 		if o.Path == WorkingDir {
@@ -230,6 +233,12 @@ func (j *Job) Reducing() *Job {
 		out.Inputs = append(out.Inputs, Input{Name: o.Name, Mount: o.Path})
 	}
 	return &out
+}
+
+// ConstraintsInAnyRegion returns the constraints without those on the region. They are for the steps of a job over several regions whose
+// region is fixed: a region that is to run no partition may still have to list its inputs, or to reduce.
+func (j *Job) ConstraintsInAnyRegion() []Constraint {
+	return slices.DeleteFunc(slices.Clone(j.Constraints), func(c Constraint) bool { return c.Attribute == "${node.region}" })
 }
 
 // Results returns the outputs of a result: the job's, and those of its reduce. The outputs of a reduce come from one

@@ -35,14 +35,8 @@ func ListingJob(job *sheaf.Job, region string) *sheaf.Job {
 	}
 	clone.Split, clone.Multiregion = &split, nil
 	clone.Inputs = append(job.WithoutBroadcasts().InputsIn(region), job.Broadcasts()...)
-	clone.Constraints = ListingConstraints(job)
+	clone.Constraints = job.ConstraintsInAnyRegion()
 	return &clone
-}
-
-// ListingConstraints returns the constraints of a job over several regions for its split. A region that is to run no task may still have to
-// list.
-func ListingConstraints(job *sheaf.Job) []sheaf.Constraint {
-	return slices.DeleteFunc(slices.Clone(job.Constraints), func(c sheaf.Constraint) bool { return c.Attribute == "${node.region}" })
 }
 
 // CheckRegions returns an error if the split of an otherwise valid job cannot work, because each region splits its inputs separately.

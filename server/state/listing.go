@@ -62,7 +62,7 @@ func (r *Run) LocalJob() *sheaf.Job {
 		return job
 	case job.Split == nil:
 		clone := *job
-		clone.Constraints = shard.ListingConstraints(job)
+		clone.Constraints = job.ConstraintsInAnyRegion()
 		return &clone
 	case r.Partitions == nil:
 		region, _ := r.Listing()
