@@ -1,7 +1,10 @@
 package command
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -37,11 +40,16 @@ func jobResults(e *env) *cobra.Command {
 			switch {
 			case failed && (provenance != "" || opts.Flat):
 				return exit.Usagef("-failed lists or downloads the outputs of failed attempts: remove -provenance and -flat")
+			case opts.Output != "" && (failed || provenance != ""):
+				return exit.Usagef("-output selects a part of the result: remove -failed and -provenance")
 			case provenance != "" && (dir != "" || opts.Partial):
 				return exit.Usagef("-provenance needs the merged result: remove -o, -partition and -partial")
 			}
 			run, _, err := client.Run(ctx, id, api.Read{}) // unlike a summary, it never takes a name for the job of another region
 			if err != nil {
+				return err
+			}
+			if err := checkOutput(&run.Job, opts.Output); err != nil {
 				return err
 			}
 			d := download.Downloader{UI: e.ui, Conn: e.conn, Client: client}
@@ -86,6 +94,7 @@ func jobResults(e *env) *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&dir, "o", "", "write the result to this `DIR`")
 	f.BoolVar(&opts.Flat, "flat", false, flatHelp)
+	f.StringVar(&opts.Output, "output", "", "only the output with this `NAME`, without the logs")
 	f.StringVar(&partitions, "partition", "", "only the unmerged outputs of the partitions in `LIST`, for example 3,7-9")
 	f.StringVar(&provenance, "provenance", "",
 		"show the origin of a file: a `PATH` from the list, which begins with the output's name, or stdout, stderr, or a path below "+
@@ -94,4 +103,16 @@ func jobResults(e *env) *cobra.Command {
 	f.BoolVar(&failed, "failed", false, "the outputs of failed attempts, if the job keeps them, in folders by partition and attempt")
 	f.BoolVar(&opts.Partial, "partial", false, "download the unmerged outputs committed so far, one folder per partition")
 	return c
+}
+
+// checkOutput rejects a value of -output that is not in the result of a job.
+func checkOutput(job *sheaf.Job, name string) error {
+	var names []string
+	for _, o := range job.Results() {
+		names = append(names, o.Name)
+	}
+	if name == "" || slices.Contains(names, name) {
+		return nil
+	}
+	return exit.Usagef("-output %q: the job has no such output\nits outputs: %s", name, cmp.Or(strings.Join(names, ", "), "none"))
 }

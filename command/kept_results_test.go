@@ -29,6 +29,23 @@ func TestResultsOfFailedRun(t *testing.T) {
 	}
 }
 
+func TestResultsOfOneOutput(t *testing.T) {
+	startDev(t)
+	t.Chdir(treetest.Write(t, map[string]string{
+		"job.hcl": "job \"j\" {\nshell = \"touch rows/a total/b\"\noutput \"rows\" {}\noutput \"total\" {}\n}"}))
+	wantExit(t, exit.OK, "", "job", "run", "job.hcl")
+	wantExit(t, exit.OK, "1 file", "job", "results", "j", "-output", "total", "-o", "one")
+	for name, want := range map[string]bool{"outputs/total/b": true, "outputs/rows": false, "partitions": false} {
+		if _, err := os.Stat("one/" + name); (err == nil) != want {
+			t.Errorf("%s: got %v, want it to exist: %t", name, err, want)
+		}
+	}
+	if got := runCLI(t.Context(), "job", "results", "j", "-output", "total", "-q"); got.out != "total/b\n" {
+		t.Errorf("got %+v, want a list of total/b", got)
+	}
+	wantExit(t, exit.Usage, "rows, total", "job", "results", "j", "-output", "sum")
+}
+
 // TestOutputsWithoutResultDir: they ended with the temporary cluster.
 func TestOutputsWithoutResultDir(t *testing.T) {
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
