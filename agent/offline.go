@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -68,7 +69,8 @@ func InspectSnapshot(path string) (api.SnapshotInfo, error) {
 	}
 	info := api.SnapshotInfo{
 		Index: got.Archive.Index, Term: got.Archive.Term, Time: time.UnixMilli(got.State.TimeMs).UTC(), Cluster: got.State.Cluster.ID,
-		Region: got.State.Cluster.Region, Runs: got.State.Runs, Nodes: got.State.Nodes, Bytes: got.Archive.Size,
+		Region: cmp.Or(got.State.Federation, got.State.Cluster.Region), Runs: got.State.Runs, Nodes: got.State.Nodes,
+		Bytes: got.Archive.Size,
 	}
 	for _, x := range got.State.Sections {
 		info.Tables = append(info.Tables, api.SnapshotTable{Name: x.Kind, Rows: x.Count, Bytes: x.Bytes})

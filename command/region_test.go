@@ -107,6 +107,8 @@ func TestRegions(t *testing.T) {
 	check("job list -region * -q", 0, "later\nthere\nhere\n", "")
 	check("node list -region * -json", 0, "\"region\": \"eu\"", "")
 	check("server members -region *", 0, "us      us1   server,client", "")
+	check("server members", 0, "LEADER  VERSION", "")
+	check("operator snapshot save "+filepath.Join(dir, "us.snap"), 0, "region   us\n", "")
 	check("job status -region * here", 2, "", "`agent region list` lists them")
 	check("job list -region * -per-page 1", 2, "", "cannot be combined with -region '*'")
 	check("job list -region * -filter x==", 2, "", "malformed filter")

@@ -20,11 +20,14 @@ func serverMembers(e *env) *cobra.Command {
 			}
 			return members, api.Meta{}, err
 		},
-		header:  []string{"NAME", "ROLE", "STATUS", "RPC", "LEADER"},
-		row:     func(m api.Member) []string { return []string{m.Name, m.Role, m.Status, m.RPC, fmt.Sprint(m.Leader)} },
+		header: []string{"NAME", "ROLE", "STATUS", "RPC", "LEADER", "VERSION"},
+		row: func(m api.Member) []string {
+			return []string{m.Name, m.Role, m.Status, m.RPC, fmt.Sprint(m.Leader), m.Tags["version"]}
+		},
 		id:      func(m api.Member) string { return m.Name },
 		unpaged: true,
-	}.command(e, "members", "List the agents of the cluster", "Lists the agents in the gossip pool, and marks the leader.")
+	}.command(e, "members", "List the agents of the cluster",
+		"Lists the agents in the gossip pool and their versions, and marks the leader.")
 }
 
 // markLeader marks the leader if the responding agent, a client, does not know it. Without a leader, it marks none.

@@ -52,7 +52,9 @@ func (s *Server) postNotification(ctx context.Context, n *state.Notification) er
 			return err
 		}
 	}
-	if err := s.poster.Post(ctx, receiver, key, notify.Message(snap.Cluster(), s.federationName(), n), time.Now()); err != nil {
+	message := notify.Message(snap.Cluster(), s.federationName(), n)
+	message.Region = s.RegionName()
+	if err := s.poster.Post(ctx, receiver, key, message, time.Now()); err != nil {
 		return fmt.Errorf("the receiver in secret %q: %w", n.URLSecret, err)
 	}
 	return nil

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Summary describes the contents of a snapshot, without its rows.
@@ -17,6 +19,9 @@ type Summary struct {
 	Runs     int       `json:"runs"`
 	Nodes    int       `json:"nodes"`
 	Sections []Section `json:"sections"` // by kind, in the order of first appearance
+
+	// Federation is the name of the region in its federation, or "". Only its nodes record that.
+	Federation string `json:"federation,omitempty"`
 }
 
 // Section summarizes all sections of one kind.
@@ -65,6 +70,10 @@ func Inspect(r io.Reader) (Summary, error) {
 			s.Runs++
 		case kindNode:
 			s.Nodes++
+			var n Node
+			if s.Federation == "" && json.Unmarshal(data, &n) == nil && !sheaf.IsRegionNode(n.ID) {
+				s.Federation = n.Attributes[sheaf.FederationAttribute]
+			}
 		}
 		i, ok := indexByKind[kind]
 		if !ok {
