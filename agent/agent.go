@@ -283,7 +283,7 @@ func (a *Agent) buildHTTP() (*http.Server, error) {
 		return nil, err
 	}
 	conf := httpapi.Config{
-		Gossip: a.gossip, Self: a.self, Health: a.health, Parse: a.parseJob, ReadJob: a.readJob, Metrics: a.registry,
+		Gossip: a.gossip, Self: a.self, Health: a.health, Parse: a.parseJobs, ReadJob: a.readJob, Metrics: a.registry,
 		Logger: a.log.With("part", "http"), Keyring: a.keyring, Leave: a.leave, Settings: a.conf.Show, LeaderTLS: a.dialer.ServerTLS(),
 		AgentTLS: a.dialer.AgentTLS, HTTPS: a.conf.TLS.https(),
 		Log: a.monitor, Limits: limits, Hosts: a.hosts(),

@@ -10,10 +10,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// parseJob parses a jobspec sent to the API. It has no directory, so relative paths are errors.
-func (a *Agent) parseJob(ctx context.Context, src jobspec.Source, vars map[string]string) (*sheaf.Job, error) {
-	job, _, err := jobspec.Parse(ctx, src, jobspec.Options{Vars: vars, Drivers: a.schemas(), IsStored: true})
-	return job, err
+func (a *Agent) parseJobs(ctx context.Context, src jobspec.Source, vars map[string]string, takesSeveral bool) ([]*sheaf.Job, error) {
+	opts := jobspec.Options{Vars: vars, Drivers: a.schemas(), IsStored: true}
+	if takesSeveral {
+		jobs, _, err := jobspec.ParsePipeline(ctx, src, opts)
+		return jobs, err
+	}
+	job, _, err := jobspec.Parse(ctx, src, opts)
+	return []*sheaf.Job{job}, err
 }
 
 func (a *Agent) readJob(data []byte) (*sheaf.Job, error) { return jobspec.ParseJSON(data, a.schemas()) }

@@ -16,9 +16,10 @@ type Timeline struct {
 	BucketMs int64          `json:"bucket_ms"`       // length of a bucket; 0 if lanes list their attempts
 	Lanes    []TimelineLane `json:"lanes"`           // by name of the node
 	Others   int            `json:"others"`          // attempts on nodes beyond the maximum number of lanes
-	// SlowMs is three times the median duration, which is estimated for large runs. Slow counts the attempts that took longer.
-	SlowMs int64 `json:"slow_ms,omitempty"`
-	Slow   int   `json:"slow,omitempty"` // number of attempts that took longer than SlowMs
+	// SlowMs is three times the median duration, which is estimated for large runs, and at least a second.
+	SlowMs   int64 `json:"slow_ms,omitempty"`
+	MedianMs int64 `json:"median_ms,omitempty"` // the median duration of the ended attempts
+	Slow     int   `json:"slow,omitempty"`      // number of attempts that took longer than SlowMs
 
 	Idle         []TimelineGap `json:"idle,omitempty"`          // with fold: the periods without attempts, which all other times leave out
 	Throughput   []int         `json:"throughput,omitempty"`    // number of partitions that ended within each period of throughput_ms
@@ -33,14 +34,15 @@ type TimelineGap struct {
 
 // TimelineLane is the part of one node.
 type TimelineLane struct {
-	Node    sheaf.NodeID  `json:"node"`              // its ID
-	Name    string        `json:"name"`              // of the node
-	Ended   int           `json:"ended"`             // ended attempts in the lane
-	Failed  int           `json:"failed"`            // of those
-	Now     int           `json:"now"`               // unfinished partitions that are assigned to the node
-	Tries   []TimelineTry `json:"tries,omitempty"`   // by start time
-	Busy    []int         `json:"busy,omitempty"`    // number of attempts that ran within each bucket
-	Slowest []TimelineTry `json:"slowest,omitempty"` // with buckets: the longest slow attempts, at most 10, longest first
+	Node     sheaf.NodeID  `json:"node"`               // its ID
+	Name     string        `json:"name"`               // of the node
+	Ended    int           `json:"ended"`              // ended attempts in the lane
+	Failed   int           `json:"failed"`             // of those
+	Now      int           `json:"now"`                // unfinished partitions that are assigned to the node
+	Tries    []TimelineTry `json:"tries,omitempty"`    // by start time
+	Busy     []int         `json:"busy,omitempty"`     // number of attempts that ran within each bucket
+	Slowest  []TimelineTry `json:"slowest,omitempty"`  // with buckets: the longest slow attempts, at most 10, longest first
+	Failures []TimelineTry `json:"failures,omitempty"` // with buckets: the first failed attempts
 }
 
 // TimelineTry is an attempt of a partition.

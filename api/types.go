@@ -31,6 +31,8 @@ type SubmitReply struct {
 	Created bool          `json:"created"`           // false if a run with this ID and job existed
 	Index   uint64        `json:"index"`             // of its log entry
 	Warning string        `json:"warning,omitempty"` // a likely error that does not prevent the run
+	// Runs has the runs of a form with several jobs, each after those that it needs. Run is the last of them.
+	Runs []sheaf.RunStub `json:"runs,omitempty"`
 }
 
 // ParseRequest contains a jobspec to parse.

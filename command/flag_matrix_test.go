@@ -39,7 +39,7 @@ var flagSamples = map[string]string{
 	"attempt": "2", "tail": "1", "filter": `name == "other"`, "per-page": "1", "page-token": "zzz", "priority": "9", "parallelism": "2",
 	"secret": "name=file", "only": "other", "separator": ";", "quotes": "none", "state": "failed", "sort": "duration", "with": "more",
 	"on": "moon", "kubectl": "-nteam", "pod": "missing.yaml", "relay-image": "other",
-	"nodes": "2", "walltime": "1h", "sbatch": "-pshort", "advertise": "login",
+	"nodes": "2", "walltime": "1h", "sbatch": "-pshort", "advertise": "login", "limit": "1",
 }
 
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.

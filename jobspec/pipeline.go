@@ -220,3 +220,18 @@ func localResources(prefix string, t *sheaf.Task, isSet func(path string) bool) 
 		}
 	}
 }
+
+// Pin returns a copy of a job that depends on the runs of its file by their IDs. It then reads their results, even if someone submits a job
+// of the same name meanwhile. Without runs, it comes after no job of the file.
+func Pin(job *sheaf.Job, all []*sheaf.Job, runs []sheaf.RunStub) sheaf.Job {
+	pinned, needs := *job, Dependencies(job)
+	pinned.After = slices.DeleteFunc(slices.Clone(job.After), func(name string) bool {
+		return slices.ContainsFunc(all, func(j *sheaf.Job) bool { return j.Name == name })
+	})
+	for _, run := range runs {
+		if slices.Contains(needs, run.Name) {
+			pinned.After = append(pinned.After, string(run.ID))
+		}
+	}
+	return pinned
+}

@@ -48,10 +48,10 @@ type Job struct {
 	Notify []Notify `json:"notify,omitempty"` // receivers of the events of its runs
 	// OnRequest makes it a standing job without a schedule or trigger: only requests start its runs.
 	OnRequest bool `json:"on_request,omitempty"`
-	// Conda is the file of a conda environment, and Python asks for the packages of the project. The command line replaces either by the
-	// setup of the task; servers reject a job that still has one.
-	Conda  string `json:"conda,omitempty"`
-	Python bool   `json:"python,omitempty"`
+	// Conda is the file of a conda environment. The command line replaces it by the setup of the task; servers reject a job that has it.
+	Conda string `json:"conda,omitempty"`
+	// Python asks for the packages of the project. The command line replaces it, like Conda.
+	Python bool `json:"python,omitempty"`
 	// Trial means that it runs on a part of its data. Its outputs are reused, but its result never stands for that of the job.
 	Trial bool `json:"trial,omitempty"`
 	// Administrator means that a management token has submitted it. Servers with ACLs set it.

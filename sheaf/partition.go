@@ -82,6 +82,7 @@ type Partition struct {
 	PeakMem  int64          `json:"peak_memory_bytes,omitempty"` // its highest use of memory
 	Output   string         `json:"output_digest,omitempty"`     // sha256 of the output manifest, hex
 	MadeBy   *MadeBy        `json:"made_by,omitempty"`           // the source of a reused output
+	File     *FailedInput   `json:"file,omitempty"`              // its first file, if that was requested
 	Skipped  bool           `json:"skipped,omitempty"`           // it is cancelled because it has not succeeded upstream
 }
 

@@ -81,6 +81,8 @@ type RunSummary struct {
 	RunningTotals *UsageTotals `json:"running_totals,omitempty"`
 	Reads         []RunID      `json:"reads,omitempty"`      // the runs whose results are inputs, in the order of those inputs
 	StartedBy     *StartedBy   `json:"started_by,omitempty"` // why a standing job has started it
+	// Stages has all runs of its pipeline with the same samples, each after those that it follows, if there are several.
+	Stages []RunID `json:"stages,omitempty"`
 }
 
 // LogGap has the number of bytes missing from a log, over all partitions: they printed more than the limit.

@@ -116,7 +116,7 @@ func NamedColumns(jobs []*Job) (columns []string) {
 			refersTo(in.FileList(), add)
 		}
 		RefersToAny(&j.Task, add)
-		j.Task.eachText(func(text string) {
+		j.Task.EachText(func(text string) {
 			for _, m := range rowVariable.FindAllStringSubmatch(text, -1) {
 				variables = append(variables, m[1])
 			}

@@ -3,6 +3,7 @@ package sheaf
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -74,6 +75,28 @@ func (j *Job) SetParameters(values map[string]string) (*Job, error) {
 		out.Parameters[i].Value = &value
 	}
 	return &out, nil
+}
+
+// SetParametersOfAll is [Job.SetParameters] for the jobs of a file. Each gets the values that it declares, and one must declare each.
+func SetParametersOfAll(jobs []*Job, values map[string]string) (filled []*Job, err error) {
+	unused := maps.Clone(values)
+	for i, j := range jobs {
+		own := map[string]string{}
+		for _, p := range j.Parameters {
+			if value, isSet := values[p.Name]; isSet {
+				own[p.Name] = value
+				delete(unused, p.Name)
+			}
+		}
+		if i == len(jobs)-1 {
+			maps.Copy(own, unused)
+		}
+		if j, err = j.SetParameters(own); err != nil {
+			return nil, err
+		}
+		filled = append(filled, j)
+	}
+	return filled, nil
 }
 
 // MissingParameters returns an error that lists the parameters that a start must still set, or nil.
@@ -189,12 +212,12 @@ func (j *Job) usesParameter(name string) bool {
 
 // Mentions reports whether the task's config, variables or files contain a word.
 func (t *Task) Mentions(word string) (found bool) {
-	t.eachText(func(s string) { found = found || strings.Contains(s, word) })
+	t.EachText(func(s string) { found = found || strings.Contains(s, word) })
 	return found
 }
 
-// eachText calls visit for the strings of a task, and for the content of its files.
-func (t *Task) eachText(visit func(string)) {
+// EachText calls visit for the strings of a task, and for the content of its files.
+func (t *Task) EachText(visit func(string)) {
 	task := *t
 	task.Files = slices.Clone(t.Files)
 	for i := range task.Files {

@@ -39,7 +39,7 @@ type Config struct {
 	Regions proxy.Regions // connects to the other regions; nil if this agent is not in a federation
 	Self    func() api.Self
 	Health  func(context.Context) api.Health
-	Parse   func(ctx context.Context, src jobspec.Source, vars map[string]string) (*sheaf.Job, error)
+	Parse   func(ctx context.Context, src jobspec.Source, vars map[string]string, takesSeveral bool) ([]*sheaf.Job, error)
 	ReadJob func([]byte) (*sheaf.Job, error) // the JSON form, completed and checked
 	Metrics prometheus.Gatherer
 	Logger  *slog.Logger

@@ -80,7 +80,7 @@ func (s *testAgent) callWithHeader(header, value, method, path, body string) *ht
 }
 
 // readOnlyEndpoints are the endpoints that change nothing although their method is not GET.
-var readOnlyEndpoints = []string{"POST /v1/jobs/parse", "POST /v1/jobs/plan", "POST /v1/inputs/preview",
+var readOnlyEndpoints = []string{"POST /v1/jobs/parse", "PUT /v1/jobs/parse", "POST /v1/jobs/plan", "POST /v1/inputs/preview",
 	"POST /v1/standing/{name}/backfill"}
 
 // TestEveryChangeIsAudited walks through the table of endpoints, so it covers new ones: every rejected request has one

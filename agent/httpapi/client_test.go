@@ -90,7 +90,8 @@ func TestClientHasEveryEndpoint(t *testing.T) {
 		call(t, v.Method(i))
 	}
 	for _, row := range httpapi.Table() {
-		if pattern := row.Method + " " + row.Path; len(a.callers[pattern]) == 0 {
+		// Forms are for programs without a client.
+		if pattern := row.Method + " " + row.Path; len(a.callers[pattern]) == 0 && pattern != "PUT /v1/jobs/parse" {
 			t.Errorf(
 				"no method of api.Client calls %s: add one, or extend sample() if it cannot build the arguments",
 				pattern)

@@ -13,6 +13,8 @@ var endpoints = []endpoint{
 		withRows("job", "split", "rows", "values"),
 	jsonEndpoint("GET", "/v1/jobs/totals", ReadJobs, scopeList, "Count runs by status", 0, (*API).runTotals),
 	jsonEndpoint("POST", "/v1/jobs/parse", ReadJobs, scopeAnyNamespace, "Parse a jobspec", maxSourceBody, (*API).parse),
+	jsonEndpoint("PUT", "/v1/jobs/parse", ReadJobs, scopeAnyNamespace, "Parse a form with a jobspec and its files", maxSmallBody,
+		(*API).parseForm),
 	jsonEndpoint("POST", "/v1/jobs/plan", ReadJobs, scopeBody, "Show what would delay a job", maxJobBody, (*API).plan).
 		withRows("split", "rows", "values"),
 	jsonEndpoint("GET", "/v1/job/{job}", ReadJobs, scopeRun, "Get a run with its job", 0, (*API).getRun),

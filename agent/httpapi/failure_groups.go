@@ -48,28 +48,26 @@ func (a *API) failureGroups(ctx context.Context, r *state.Run) ([]sheaf.ErrorGro
 	return groups, nil
 }
 
-// addInputs names the files of a group's first partitions, if the job splits files.
-func (a *API) addInputs(ctx context.Context, r *state.Run, g *sheaf.ErrorGroup) error {
+// addInputs names the files of a group's first partitions.
+func (a *API) addInputs(ctx context.Context, r *state.Run, g *sheaf.ErrorGroup) (err error) {
+	for i, left := 0, maxPartitionsWithInputs; i < len(g.Partitions) && left > 0 && err == nil; i++ {
+		x := g.Partitions[i]
+		n := min(x.Last-x.First+1, left)
+		left -= n
+		err = a.eachFirstInput(ctx, r, x.First, n, func(first sheaf.FailedInput) { g.Inputs = append(g.Inputs, first) })
+	}
+	return err
+}
+
+// eachFirstInput calls visit with the first file of each of some partitions, if the job splits files.
+func (a *API) eachFirstInput(ctx context.Context, r *state.Run, first, count int, visit func(sheaf.FailedInput)) error {
 	if r.Job.Split == nil || r.Job.Split.Columns() != nil || !r.Manifest.Sealed || r.Share != nil {
 		return nil
 	}
-	left := maxPartitionsWithInputs
-	for _, x := range g.Partitions {
-		n := min(x.Last-x.First+1, left)
-		if n == 0 {
-			break
+	return a.Server.Shards(ctx, r, first, count, 1, func(read outputs.ShardInfo) error {
+		if len(read.Atoms) > 0 {
+			visit(sheaf.FailedInput{Partition: read.Partition, Path: read.Atoms[0].Path, More: read.Total - 1 - len(r.Job.Broadcasts())})
 		}
-		left -= n
-		err := a.Server.Shards(ctx, r, x.First, n, 1, func(read outputs.ShardInfo) error {
-			if len(read.Atoms) > 0 {
-				more := read.Total - 1 - len(r.Job.Broadcasts())
-				g.Inputs = append(g.Inputs, sheaf.FailedInput{Partition: read.Partition, Path: read.Atoms[0].Path, More: more})
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+		return nil
+	})
 }

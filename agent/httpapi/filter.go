@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -77,8 +78,7 @@ func (f *Filter) Match(value any) (bool, error) {
 	}
 	got, diags := f.expr.Value(&hcl.EvalContext{Variables: variables})
 	if diags.HasErrors() {
-		return false, sheaf.Invalid.Errorf("filter %q: %s", f.src, diags[0].Detail).WithField("filter").
-			WithHint("the fields are those of the list's items")
+		return false, sheaf.Invalid.Errorf("filter %q: %s", f.src, diags[0].Detail).WithField("filter").WithHint(fieldsHint(value))
 	}
 	if got.IsNull() || !got.IsKnown() || got.Type() != cty.Bool {
 		return false, sheaf.Invalid.Errorf("filter %q is neither true nor false", f.src).WithField("filter").
@@ -192,4 +192,15 @@ func toCty(v reflect.Value, only []string) (cty.Value, error) {
 		return cty.NilVal, err
 	}
 	return ctyjson.Unmarshal(data, kind)
+}
+
+// fieldsHint names the fields of an item.
+func fieldsHint(item any) string {
+	var names []string
+	if t := reflect.TypeOf(item); t != nil && t.Kind() == reflect.Struct {
+		for _, x := range jsonFields(t) {
+			names = append(names, x.name)
+		}
+	}
+	return "the fields are " + cmp.Or(strings.Join(names, ", "), "those of the list's items")
 }

@@ -1,13 +1,19 @@
 package httpapi
 
 import (
+	"bytes"
+	"context"
 	"io"
 	"io/fs"
 	"mime"
 	"mime/multipart"
+	"path"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/jobfiles"
@@ -24,6 +30,9 @@ const (
 	maxPathBytes  = 1024
 	maxNameBytes  = 255
 )
+
+// escapesOfBrowsers undoes what browsers and curl do to the name of a file.
+var escapesOfBrowsers = strings.NewReplacer("%22", `"`, "%0D", "\r", "%0A", "\n")
 
 // jobForm is a submission of a jobspec with its files.
 type jobForm struct {
@@ -51,11 +60,11 @@ func readJobForm(body io.Reader, boundary string) (*jobForm, error) {
 		if err != nil {
 			return nil, malformedForm(err)
 		}
-		if disposition["name"] == "file" {
-			err = f.addFile(disposition["filename"], part)
+		if name := escapesOfBrowsers.Replace(disposition["filename"]); disposition["name"] == "file" {
+			err = f.addFile(name, part)
 		} else {
 			values++
-			err = f.addValue(disposition["name"], disposition["filename"], part)
+			err = f.addValue(disposition["name"], name, part)
 		}
 		if err != nil {
 			return nil, err
@@ -107,6 +116,9 @@ func isLocalPath(name string) bool {
 
 func (f *jobForm) addValue(field, fileName string, content io.Reader) error {
 	data, err := io.ReadAll(io.LimitReader(content, jobspec.MaxJob+1))
+	if fileName == "" && len(data) <= jobspec.MaxJob { // browsers end each line of a text field with CRLF
+		data = bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))
+	}
 	switch {
 	case err != nil:
 		return malformedForm(err)
@@ -138,11 +150,11 @@ func assign(values map[string]string, field, assignment string) error {
 }
 
 // checkFileBytes rejects more content than a job holds. The command line would leave such files behind, but these were sent on purpose.
-// table names the file with the job's rows, which does not count.
-func (f *jobForm) checkFileBytes(table string) error {
+// Tables do not count.
+func (f *jobForm) checkFileBytes(tables []string) error {
 	size := 0
 	for name, data := range f.files {
-		if name != table {
+		if !slices.Contains(tables, name) {
 			size += len(data)
 		}
 	}
@@ -156,4 +168,52 @@ func filesTooLarge() error {
 	return sheaf.TooLarge.New("the files of the form are too large").WithField("file").
 		WithLimitf("%s in all, and %s with a table", sheaf.Size(jobspec.MaxFileBytes), sheaf.Size(maxFormBody)).
 		WithHint("make large ones an input, or submit with `agent job run -upload`")
+}
+
+// complete gives the jobs their files and their tables.
+func (f *jobForm) complete(ctx context.Context, jobs []*sheaf.Job) error {
+	var tables []string
+	for _, job := range jobs {
+		if name := unreadTable(job); name != "" {
+			tables = append(tables, name)
+		}
+	}
+	if err := f.checkFileBytes(tables); err != nil {
+		return err
+	}
+	if err := f.files.Attach(ctx, jobs, f.name, tables); err != nil {
+		return err
+	}
+	for _, job := range jobs {
+		jobspec.Inherit(job, jobs)
+		if err := f.readTable(ctx, job); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unreadTable returns the name of the file with a job's rows, or "".
+func unreadTable(job *sheaf.Job) string {
+	if s := job.Split; s != nil && s.Rows != nil && s.Rows.File != "" && len(s.Rows.Columns) == 0 {
+		return path.Clean(s.Rows.File)
+	}
+	return ""
+}
+
+func (f *jobForm) readTable(ctx context.Context, job *sheaf.Job) error {
+	name := unreadTable(job)
+	if name == "" {
+		return nil
+	}
+	if f.files[name] == nil {
+		return sheaf.Invalid.Errorf("the table %q is not in the request", name).WithField("split.rows").WithHint("send it as a file")
+	}
+	options := rows.Options{Settings: dialect.Settings{Separator: job.Split.Separator, Quotes: job.Split.Quotes}}
+	t, err := rows.Read(ctx, job.Split.Rows.File, bytes.NewReader(f.files[name]), options)
+	if err != nil {
+		return err
+	}
+	job.Split.Rows = t.Rows
+	return t.CheckJob(job)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -57,7 +58,7 @@ func FuzzJobForm(f *testing.F) {
 			return
 		}
 		job := &sheaf.Job{Task: sheaf.Task{Driver: "exec", Config: map[string]any{"args": []any{"-c", "sh a.sh", sheaf.ShellName}}}}
-		if err := form.complete(t.Context(), job); err != nil && sheaf.ClassOf(err) != sheaf.Invalid {
+		if err := form.complete(t.Context(), []*sheaf.Job{job}); err != nil && sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Fatal(err)
 		}
 		for _, file := range job.Task.Files {
@@ -66,4 +67,20 @@ func FuzzJobForm(f *testing.F) {
 			}
 		}
 	})
+}
+
+// TestFormOfBrowser: a browser has changed the line ends of a text field, and dropped the folder of a file.
+func TestFormOfBrowser(t *testing.T) {
+	form, err := readJobForm(strings.NewReader(formOf("jobspec=a\r\nb", "var=v=c\r\nd", "file;x.sh=e\r\n")), "B")
+	if err != nil || string(form.jobspec) != "a\nb" || form.vars["v"] != "c\nd" || string(form.files["x.sh"]) != "e\r\n" {
+		t.Fatalf("got %+v and %v, want LF in the text fields only", form, err)
+	}
+	for script, want := range map[string]string{"sh lib/x.sh": "filename=lib/x.sh", "sh *.sh": "", "cp * o/x.sh": "", "sh $d/x.sh": ""} {
+		job := &sheaf.Job{Outputs: []sheaf.Output{{Name: "o"}},
+			Task: sheaf.Task{Driver: "exec", Config: map[string]any{"command": "bash", "args": []any{"-c", script, sheaf.ShellName}}}}
+		err := form.complete(t.Context(), []*sheaf.Job{job})
+		if want == "" && (err != nil || len(job.Task.Files) != 1) || want != "" && !strings.Contains(phrase.WithHint(err), want) {
+			t.Errorf("%s: got %d files and %v, want the file or an error with %q", script, len(job.Task.Files), err, want)
+		}
+	}
 }

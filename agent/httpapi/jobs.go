@@ -91,7 +91,14 @@ func (a *API) submit(ctx context.Context, in *struct {
 	InNamespace
 	Body submitBody
 }) (*Body[api.SubmitReply], error) {
-	job, err := a.readJob(ctx, in.Body.Job, in.InNamespace, in.Body.ID)
+	if jobs, isForm := ctx.Value(formKey{}).([]*sheaf.Job); isForm {
+		return a.submitForm(ctx, in.InNamespace, in.Body.ID, jobs)
+	}
+	return a.submitOne(ctx, in.InNamespace, in.Body)
+}
+
+func (a *API) submitOne(ctx context.Context, in InNamespace, body submitBody) (*Body[api.SubmitReply], error) {
+	job, err := a.readJob(ctx, body.Job, in, body.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -110,18 +117,18 @@ func (a *API) submit(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	id := in.Body.ID
+	id := body.ID
 	if id == "" {
 		id = api.NewRunID(job.Name)
 	}
 	if err := sheaf.CheckName("id", string(id)); err != nil {
 		return nil, err
 	}
-	in.Body.ID, in.Body.table = id, table
-	if reply, err := a.submitAtHome(ctx, in.Body, job); reply != nil || err != nil {
+	body.ID, body.table = id, table
+	if reply, err := a.submitAtHome(ctx, body, job); reply != nil || err != nil {
 		return reply, err
 	}
-	got, err := a.submitFilled(ctx, id, job, server.SubmitOptions{Paused: in.Body.Hold, Rerun: in.Body.Rerun, Rows: table})
+	got, err := a.submitFilled(ctx, id, job, server.SubmitOptions{Paused: body.Hold, Rerun: body.Rerun, Rows: table})
 	if err == nil {
 		err = a.protectHold(ctx, got)
 	}
@@ -134,11 +141,11 @@ func (a *API) submit(ctx context.Context, in *struct {
 }
 
 func (a *API) parse(ctx context.Context, in *struct{ Body api.ParseRequest }) (*Body[*sheaf.Job], error) {
-	job, err := a.Parse(ctx, jobspec.Source{Name: "jobspec", Data: []byte(in.Body.HCL), HasFiles: in.Body.HasFiles}, in.Body.Vars)
+	jobs, err := a.Parse(ctx, jobspec.Source{Name: "jobspec", Data: []byte(in.Body.HCL), HasFiles: in.Body.HasFiles}, in.Body.Vars, false)
 	if err != nil {
 		return nil, err
 	}
-	return &Body[*sheaf.Job]{Body: job}, nil
+	return &Body[*sheaf.Job]{Body: jobs[0]}, nil
 }
 
 func (a *API) plan(ctx context.Context, in *struct {
@@ -318,7 +325,7 @@ func (a *API) summary(ctx context.Context, in *struct {
 		return nil, err
 	}
 	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Copies: a.Server.RunCopies(snap, r),
-		Conflict: snap.Conflict(r), Reads: r.Reads, StartedBy: r.StartedBy()}
+		Conflict: snap.Conflict(r), Reads: r.Reads, StartedBy: r.StartedBy(), Stages: snap.Stages(r)}
 	if out.Unreached = out.RunStub.Unreached; !r.Status.Terminal() {
 		out.Unreached = a.Server.UnavailableOutputs(snap, r)
 	}

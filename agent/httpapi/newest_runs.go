@@ -18,7 +18,7 @@ import (
 type RunsParams struct {
 	Namespace string `query:"namespace" maxLength:"64"`
 	Name      string `query:"name" maxLength:"64" doc:"name of the job"`
-	Search    string `query:"search" maxLength:"128" doc:"only runs whose ID or job name contains this, in any case"`
+	Search    string `query:"search" maxLength:"128" doc:"only runs whose ID, name or parameters have each word, in any case"`
 	Status    string `query:"status" enum:"unfinished,succeeded,failed,cancelled" doc:"only runs with this status"`
 	Shares    bool   `query:"shares" doc:"also the parts that this region runs for other regions"`
 }
@@ -88,20 +88,36 @@ type runRank uint64
 const (
 	rankPlaced runRank = iota
 	rankWaiting
-	rankFailed // within a day
+	rankFailed // the newest within a day
 	rankOther
 	rankCount
 )
 
 var failedStatus = unique.Make(sheaf.RunFailed)
 
-func rankRun(e *runlist.Entry, yesterdayMs int64) runRank {
+// maxRankedFailures is how many failed runs come before newer ones. So the first page has room for those.
+const maxRankedFailures = 10
+
+// oldestRanked returns the index at which the oldest failed run that comes before newer ones was created.
+func oldestRanked(all []runlist.Entry, yesterdayMs int64) uint64 {
+	left := maxRankedFailures
+	for i := len(all) - 1; i >= 0; i-- {
+		if rankRun(&all[i], yesterdayMs, 0) == rankFailed {
+			if left--; left == 0 {
+				return all[i].Created
+			}
+		}
+	}
+	return 0
+}
+
+func rankRun(e *runlist.Entry, yesterdayMs int64, oldestFailed uint64) runRank {
 	switch {
 	case e.EndedMs == 0 && e.Placed:
 		return rankPlaced
 	case e.EndedMs == 0:
 		return rankWaiting
-	case e.Status == failedStatus && e.EndedMs >= yesterdayMs:
+	case e.Status == failedStatus && e.EndedMs >= yesterdayMs && e.Created >= oldestFailed:
 		return rankFailed
 	}
 	return rankOther
@@ -132,10 +148,11 @@ func (a *API) newestRuns(ctx context.Context, runs RunsParams, p PageParams, act
 	page, next := []sheaf.RunStub{}, ""
 	err = a.readRuns(ctx, runs, p.Prefix, p.Filter, func(snap *state.Snapshot, all []runlist.Entry) {
 		last, included, yesterday := runKind{}, false, a.yesterdayMs(snap)
+		oldestFailed := oldestRanked(all, yesterday)
 		for ; rank < ranks; rank, from = rank+1, math.MaxInt64 {
 			for i := runlist.CountBefore(all, from+1) - 1; i >= 0; i-- {
 				e := &all[i]
-				if activeFirst && rankRun(e, yesterday) != runRank(rank) {
+				if activeFirst && rankRun(e, yesterday, oldestFailed) != runRank(rank) {
 					continue
 				}
 				if k := (runKind{e.Namespace, e.Status}); k != last {

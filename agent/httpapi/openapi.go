@@ -88,7 +88,7 @@ func documentedOperation(doc *huma.OpenAPI, e endpoint) *huma.Operation {
 
 // operationNames has the names that do not follow from their routes.
 var operationNames = map[string]string{
-	"PUT /v1/jobs": "submitJob", "POST /v1/jobs/parse": "parseJob", "POST /v1/jobs/plan": "planJob",
+	"PUT /v1/jobs": "submitJob", "POST /v1/jobs/parse": "parseJob", "PUT /v1/jobs/parse": "parseForm", "POST /v1/jobs/plan": "planJob",
 	"POST /v1/inputs/preview": "previewJob", "POST /v1/acl/login/device": "startLogin", "POST /v1/acl/login": "finishLogin",
 	"GET /v1/standing": "listStanding", "POST /v1/join-tokens": "createJoinToken", "POST /v1/acl/tokens": "createAclToken",
 	"GET /v1/cluster": "getMembership", "POST /v1/cluster/tokens": "createClusterToken",

@@ -40,6 +40,7 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	State      string `query:"state" maxLength:"16" doc:"only partitions in this state"`
 	Partitions string `query:"partitions" maxLength:"65536" doc:"only these partitions, for example 3,7-9"`
 	Batch      bool   `query:"batch" doc:"add all rows of each batch"`
+	Files      bool   `query:"files" doc:"name the first file of each partition, if the job splits files"`
 }) (*Body[[]sheaf.Partition], error) {
 	snap, r, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
@@ -90,6 +91,9 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	headers.NextToken = next
 	if err == nil {
 		err = a.addRowValues(ctx, r, page, in.Batch)
+	}
+	for i := 0; i < len(page) && err == nil && in.Files && mayReadOutputs(ctx, r.Job.Namespace); i++ {
+		err = a.eachFirstInput(ctx, r, page[i].Index, 1, func(first sheaf.FailedInput) { page[i].File = &first })
 	}
 	return &Body[[]sheaf.Partition]{headers, page}, err
 }

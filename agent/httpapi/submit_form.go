@@ -3,21 +3,23 @@ package httpapi
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"mime"
 	"net/http"
-	"path"
+	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -25,9 +27,14 @@ import (
 const formTimeout = 10 * time.Second
 
 // takesForm reports whether a request may have a form as its body. No browser lets another site send a PUT without asking.
-func takesForm(method, path string) bool { return method == http.MethodPut && path == "/v1/jobs" }
+func takesForm(method, path string) bool {
+	return method == http.MethodPut && (path == "/v1/jobs" || path == "/v1/jobs/parse")
+}
 
-// convertForm is a middleware that replaces a form by the JSON that the command line would send.
+// formKey is the key of a form's jobs in the context of its request.
+type formKey struct{}
+
+// convertForm is a middleware that puts the jobs of a form into the context, and leaves only its ID in the body.
 func (a *API) convertForm(hc huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(hc)
 	kind, params, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // the guard has checked it
@@ -36,66 +43,127 @@ func (a *API) convertForm(hc huma.Context, next func(huma.Context)) {
 		return
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyReadTimeout)) // fails only in tests without a connection
-	body, err := a.formToJSON(hc.Context(), http.MaxBytesReader(w, r.Body, maxFormBody), r.ContentLength, params["boundary"])
+	jobs, id, err := a.readForm(hc.Context(), http.MaxBytesReader(w, r.Body, maxFormBody), r.ContentLength, params["boundary"])
 	if err != nil {
 		w.Header().Set("Connection", "close") // the rest of the body is not read
 		writeProblem(w, a.log, err)
 		return
 	}
+	body, _ := json.Marshal(map[string]string{"id": id}) // strings always encode
 	r.Header.Set("Content-Type", "application/json")
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-	next(hc)
+	next(huma.WithValue(hc, formKey{}, jobs))
 }
 
-func (a *API) formToJSON(ctx context.Context, body io.Reader, length int64, boundary string) ([]byte, error) {
+func (a *API) readForm(ctx context.Context, body io.Reader, length int64, boundary string) (jobs []*sheaf.Job, id string, err error) {
 	switch {
 	case length > maxFormBody:
-		return nil, filesTooLarge()
+		return nil, "", filesTooLarge()
 	case boundary == "":
-		return nil, malformedForm(errors.New("its Content-Type has no boundary"))
+		return nil, "", malformedForm(errors.New("its Content-Type has no boundary"))
 	}
 	form, err := readJobForm(body, boundary)
 	if _, isTooLong := errors.AsType[*http.MaxBytesError](err); isTooLong {
-		return nil, filesTooLarge()
+		return nil, "", filesTooLarge()
 	}
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	job, err := a.Parse(ctx, jobspec.Source{Name: "jobspec", Data: textfile.Decode(form.jobspec), HasFiles: true}, form.vars)
+	jobs, err = a.Parse(ctx, jobspec.Source{Name: "jobspec", Data: textfile.Decode(form.jobspec), HasFiles: true}, form.vars, true)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, formTimeout)
 	defer cancel()
-	if err := form.complete(ctx, job); err != nil {
-		return nil, err
+	if err := form.complete(ctx, jobs); err != nil {
+		return nil, "", err
 	}
-	if job, err = job.SetParameters(form.params); err != nil {
-		return nil, err
-	}
-	return api.SubmitRequest{ID: sheaf.RunID(form.id), Job: *job}.JSON()
+	jobs, err = sheaf.SetParametersOfAll(jobs, form.params)
+	return jobs, form.id, err
 }
 
-// complete gives a job its files and its table.
-func (f *jobForm) complete(ctx context.Context, job *sheaf.Job) error {
-	table := ""
-	if s := job.Split; s != nil && s.Rows != nil && s.Rows.File != "" && len(s.Rows.Columns) == 0 {
-		table = path.Clean(s.Rows.File)
+// parseForm returns the jobs of a form as they would be submitted, without the values of their tables.
+func (a *API) parseForm(ctx context.Context, _ *struct {
+	Body struct {
+		ID string `json:"id" doc:"ignored; the body must be the form of PUT /v1/jobs"`
 	}
-	if err := f.checkFileBytes(table); err != nil {
-		return err
+}) (*Body[[]*sheaf.Job], error) {
+	jobs, isForm := ctx.Value(formKey{}).([]*sheaf.Job)
+	if !isForm {
+		return nil, sheaf.Invalid.New("the body is no form").WithHint("send JSON with POST")
 	}
-	if err := f.files.Attach(ctx, job, f.name); err != nil || table == "" {
-		return err
+	for _, job := range jobs {
+		raw, err := json.Marshal(job)
+		if err == nil {
+			_, err = a.ReadJob(raw)
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
-	if f.files[table] == nil {
-		return sheaf.Invalid.Errorf("the table %q is not in the request", table).WithField("split.rows").WithHint("send it as a file")
+	return &Body[[]*sheaf.Job]{Body: jobs}, nil
+}
+
+// submitForm creates a run of each job, or none. The ID of each of several runs ends with the name of its job.
+func (a *API) submitForm(ctx context.Context, in InNamespace, id sheaf.RunID, jobs []*sheaf.Job) (*Body[api.SubmitReply], error) {
+	if len(jobs) == 1 {
+		return a.submitParsed(ctx, in, submitBody{ID: id}, jobs[0])
 	}
-	options := rows.Options{Settings: dialect.Settings{Separator: job.Split.Separator, Quotes: job.Split.Quotes}}
-	t, err := rows.Read(ctx, job.Split.Rows.File, bytes.NewReader(f.files[table]), options)
-	if err != nil {
-		return err
+	var reply *Body[api.SubmitReply]
+	var runs []sheaf.RunStub
+	var created []sheaf.RunID
+	for _, job := range jobs {
+		body := submitBody{Hold: true} // so that nothing starts before all exist
+		if id != "" {
+			body.ID = id + sheaf.RunID("-"+job.Name)
+		}
+		var err error
+		if reply, err = a.submitParsed(ctx, in, body, new(jobspec.Pin(job, jobs, runs))); err != nil {
+			return nil, errors.Join(fmt.Errorf("job %q: %w", job.Name, err), a.withdraw(ctx, created))
+		}
+		if runs = append(runs, reply.Body.Run); reply.Body.Created {
+			created = append(created, reply.Body.Run.ID)
+		}
 	}
-	job.Split.Rows = t.Rows
-	return t.CheckJob(job)
+	for i, run := range slices.Backward(runs) {
+		if run.Status.Terminal() || !run.Held {
+			continue
+		}
+		released, err := a.change(context.WithoutCancel(ctx), RunParams{string(run.ID), run.Namespace}, server.RunChange{Paused: new(false)})
+		if err != nil {
+			return nil, fmt.Errorf("release run %s: %w", run.ID, err)
+		}
+		runs[i] = released.Body
+	}
+	reply.Body.Run, reply.Body.Runs = runs[len(runs)-1], runs
+	return reply, nil
+}
+
+func (a *API) submitParsed(ctx context.Context, in InNamespace, body submitBody, job *sheaf.Job) (_ *Body[api.SubmitReply], err error) {
+	if s := job.Split; s != nil && s.Rows != nil {
+		table, err := rows.Encode(s.Rows)
+		if err != nil {
+			return nil, err
+		}
+		ctx = context.WithValue(ctx, tableKey{}, table)
+	}
+	if body.Job, err = json.Marshal(job); err != nil {
+		return nil, err
+	}
+	return a.submitOne(ctx, in, body)
+}
+
+// withdraw deletes the runs of a form that was rejected, dependents first.
+func (a *API) withdraw(ctx context.Context, runs []sheaf.RunID) (err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), formTimeout)
+	defer cancel()
+	for _, id := range slices.Backward(runs) {
+		if _, err = a.Server.Cancel(ctx, id); err == nil {
+			_, err = a.Server.Delete(ctx, id)
+		}
+		if err != nil {
+			return fmt.Errorf("run %s may be left behind: %w", id, err)
+		}
+	}
+	return nil
 }

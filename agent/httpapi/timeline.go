@@ -20,8 +20,10 @@ const (
 	timelineLanes      = 500
 	timelineBuckets    = 240    // buckets
 	maxSlowestAttempts = 10     // of a lane
+	maxFailedAttempts  = 50     // of a lane with buckets
 	medianSample       = 10_000 // durations from which the median is taken
 	slowFactor         = 3      // times the median
+	minSlowMs          = 1000   // below that, nobody waits for a straggler
 	maxPeriods         = 60     // of the throughput
 	endsPerPeriod      = 3      // at least, on average, so that a small run's throughput is not noise
 )
@@ -105,7 +107,8 @@ func buildTimeline(snap *state.Snapshot, r *state.Run, attempts iter.Seq[timedAt
 	}
 	if len(sample) > 0 {
 		slices.Sort(sample)
-		out.SlowMs = slowFactor * max(sample[len(sample)/2], 1)
+		out.MedianMs = max(sample[len(sample)/2], 1)
+		out.SlowMs = max(slowFactor*out.MedianMs, minSlowMs)
 	}
 	lanes := map[uint32]*lane{}
 	getLane := func(number uint32) *lane {
@@ -163,6 +166,9 @@ func (l *lane) add(attempt api.TimelineTry, bucketMs int64, slow bool) {
 	if bucketMs == 0 {
 		l.Tries = append(l.Tries, attempt)
 		return
+	}
+	if attempt.Failed && len(l.Failures) < maxFailedAttempts {
+		l.Failures = append(l.Failures, attempt)
 	}
 	if slow {
 		pos, _ := slices.BinarySearchFunc(l.Slowest, attempt, func(a, b api.TimelineTry) int {

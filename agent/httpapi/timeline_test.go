@@ -119,9 +119,9 @@ func TestTimelineOfRunningStraggler(t *testing.T) {
 	const day = 24 * 3600 * 1000
 	s, r := finishedRun(t, 5)
 	since := time.UnixMilli(1050 + day)
-	attempts := timedAttempts(s, r, []server.RunningAttempt{{Partition: 5, Node: "b", Since: since}}, since.Add(time.Second))
+	attempts := timedAttempts(s, r, []server.RunningAttempt{{Partition: 5, Node: "b", Since: since}}, since.Add(2*time.Second))
 	for _, fold := range []bool{false, true} {
-		want, idle := api.TimelineTry{Partition: 5, StartMs: 50 + day, DurationMs: 1000, Running: true}, []api.TimelineGap(nil)
+		want, idle := api.TimelineTry{Partition: 5, StartMs: 50 + day, DurationMs: 2000, Running: true}, []api.TimelineGap(nil)
 		if fold {
 			want.StartMs, idle = 50, []api.TimelineGap{{AtMs: 50, DurationMs: day}}
 		}

@@ -121,6 +121,7 @@ exits() { local want=$1 got=0; shift; "$@" || got=$?; [ $got = $want ]; }
 select_namespace() {
 	k config view --raw --flatten > ../config; export KUBECONFIG=$PWD/../config
 	kubectl config set-context --current --namespace $NAMESPACE
+	sed -i '0,/^- cluster:$/s//&\n    extensions: [{name: login, extension: {namespace: garden}}]/' ../config # as Gardener writes one
 }
 workers() { k get pods -l sheaf-shape -o name "$@"; }
 `

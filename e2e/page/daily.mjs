@@ -8,14 +8,15 @@ const region = (name) => page.getByRole('region', { name, exact: true });
 async function picture(name) { if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/${name}.png`, fullPage: true }); }
 
 const cell = (name) => region('Slices').getByRole('cell', { name, exact: true });
-await region('Slices').getByText('5 slices, 2 not done').waitFor();
+await region('Slices').getByText('6 slices, 3 not done').waitFor();
 const states = await cell(/^total day=2026-12/).evaluateAll((cells) => cells.map((c) => c.getAttribute('aria-label')));
 assert.deepEqual(states, ['06 failed', '05 missing', '04 done', '03 done', '02 failed', '01 done'].map((s) => 'total day=2026-12-' + s));
 await cell('products day=2026-12-02 done').waitFor();
 assert.match(await page.getByRole('group', { name: 'Command' }).textContent(), /^awk -F,/, "the script is the user's own");
 await picture('days');
 
-await cell('total day=2026-12-02 failed').getByRole('link').click();
+await cell('total day=2026-12-02 failed').getByRole('button').click();
+await page.getByRole('link', { name: 'Show its run' }).click();
 await page.getByText('invalid amount: tea,many').first().waitFor();
 await region('Run').getByRole('link', { name: /^load-/ }).click();
 await page.getByRole('heading', { name: /^load-/ }).waitFor();

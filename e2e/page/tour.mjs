@@ -2,24 +2,13 @@
 // the runs. AGENT is the program, READER and MEMBER tokens, and FIXED a file that makes the failing jobs work. The manual's
 // pictures go to the directory PICTURES, and one of each view to SCREENSHOTS.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { PAGE, TOKEN, browser, open, profile, pageErrors } from './browser.mjs';
+import { PAGE, TOKEN, open, profile } from './browser.mjs';
+import { button, dialog, link, row, runSteps, shell, waitForText } from './steps.mjs';
 
-const { AGENT, READER, MEMBER, FIXED, PICTURES, SCREENSHOTS } = process.env;
+const { READER, MEMBER, FIXED, PICTURES, SCREENSHOTS } = process.env;
 const axe = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
-
-/** Runs a line in a shell that has the command agent. */
-function shell(line) {
-  return execFileSync('sh', ['-c', `agent() { "$0" "$@"; }; ${line}`, AGENT], { encoding: 'utf8', stdio: 'pipe', env: { ...process.env, SHEAF_ADDR: PAGE, SHEAF_TOKEN: TOKEN } });
-}
-
-const waitForText = (within, text) => within.getByText(text).first().waitFor();
-const button = (within, name) => within.getByRole('button', { name, exact: true });
-const link = (within, name) => within.getByRole('link', { name, exact: true }).first();
-const dialog = (page) => page.getByRole('dialog').last();
-const row = (page, text) => page.getByRole('row').filter({ hasText: text }).first();
 
 async function picture(page, directory, name) { if (directory) await page.screenshot({ path: `${directory}/${name}.png` }); }
 
@@ -46,7 +35,7 @@ async function offeredCommand(page) {
     assert.ok(i < 10_000, 'the command reaches the clipboard');
     line = await page.evaluate(() => navigator.clipboard.readText());
   }
-  shell(line + ' -help');
+  shell(line + (line.startsWith('curl') ? ' --help' : ' -help'));
   return line;
 }
 
@@ -78,7 +67,7 @@ const views = {
   cluster: ['/ui/cluster', '1 node', 'may fail', '0 of at most 5'],
   standing: ['/ui/standing/backup', 'at 02:30 on day 29 of February', '1 run, 1 failed'],
   node: ['/ui/node/client-1', 'Reserved memory'],
-  usage: ['/ui/usage', 'The last 30 days', '0 of 64'],
+  usage: ['/ui/usage?namespace=*', 'The last 30 days', '0 of 64'],
   new: ['/ui/new', 'Check and plan'],
   'sign-in': ['/ui/sign-in', 'It stays in this tab'],
 };
@@ -137,7 +126,10 @@ const steps = {
     await waitForText(part('Job'), 'job "thumbnails" {');
     await link(page, 'Usage').click();
     await waitForText(part('By namespace').getByRole('row').filter({ hasText: 'default' }), /^[\d.]+m?s$/);
+    assert.doesNotMatch(await page.locator('main').innerText(), /lab/);
+    await page.getByRole('combobox', { name: 'namespace' }).selectOption('lab');
     await waitForText(part('In use now, and quotas').getByRole('row').filter({ hasText: 'lab' }), '0 of 64');
+    await waitForText(part('By namespace'), 'Nothing ran');
   },
 
   async 'a token that is no longer known leads to the sign-in'() {
@@ -233,7 +225,7 @@ const steps = {
     const page = await open('/ui/run/thumbnails/timeline', { token: '' });
     await page.getByLabel('Token').fill('wrong');
     await page.keyboard.press('Enter');
-    await page.getByRole('alert').waitFor();
+    assert.doesNotMatch(await page.getByRole('alert').innerText(), /SHEAF_TOKEN/);
     await page.getByLabel('Token').fill(TOKEN);
     await page.keyboard.press('Enter');
     await waitForText(page, 'Stragglers');
@@ -253,6 +245,10 @@ const steps = {
     await page.keyboard.press('Enter');
     await waitForText(page, 'No runs yet');
     assert.equal(page.url(), PAGE + '/ui/?namespace=lab');
+    await press(button(page, 'Sign out'));
+    await page.getByLabel('Token').fill(READER); // of another team
+    await page.keyboard.press('Enter');
+    await link(page, 'tables-1').waitFor();
   },
 
   async 'a token for reading sees that it may not act'() {
@@ -323,6 +319,7 @@ const steps = {
     await press(button(page, 'Show all'));
     await press(button(page, 'Next page'));
     await button(page, '99').waitFor();
+    await waitForText(row(page, '99'), '/photos/IMG_0099.heic');
     await page.keyboard.press('f');
     await button(page, '99').waitFor({ state: 'detached' });
     await press(button(page, '41'));
@@ -400,9 +397,9 @@ const steps = {
     const page = await open('/ui/new?namespace=lab');
     await page.getByLabel('Jobspec').fill('job "scripted" {\n  shell = "sh main.sh"\n}\n');
     const file = (name, text) => ({ name, mimeType: 'text/plain', buffer: Buffer.from(text) });
-    await page.getByLabel('Scripts and other files').setInputFiles([file('main.sh', '. ./library.sh; greet'), file('library.sh', 'greet() { echo from the library; }')]);
+    await page.getByLabel('Scripts, other files').setInputFiles([file('main.sh', '. ./library.sh; greet'), file('library.sh', 'greet() { echo from the library; }')]);
     await press(button(page, 'Run…'));
-    await confirm(page, '1 partition would run', /agent job run -namespace lab -$/, 'Run');
+    await confirm(page, '1 partition would run', /^curl .*jobs\?namespace=lab'$/s, 'Run');
     await waitForText(page, '1 succeeded');
     await press(button(page, 'Delete…'));
     await confirm(page, 'its 1 partition', /agent job delete/, 'Delete');
@@ -418,7 +415,7 @@ const steps = {
     await waitForText(page, '✕ 6');
     await page.keyboard.type('#'); // the cursor is at the error
     await press(button(page, 'Run…'));
-    await confirm(page, '2 partitions would run', /agent job run -namespace lab -$/, 'Run');
+    await confirm(page, '2 partitions would run', /^curl .*jobs\?namespace=lab'$/s, 'Run');
     await waitForText(page, '1 running');
     await page.goto(PAGE + '/ui/node/client-1');
     await waitForText(row(page, 'typed-'), '1 running');
@@ -454,7 +451,7 @@ const steps = {
     }
     await press(button(row(page, 'Start…'), 'Start…'));
     await page.getByLabel('disk').fill("it's b");
-    await confirm(page, 'one run now', /standing start -param 'disk=it'\\''s b' backup$/, 'Start');
+    await confirm(page, 'one run now', /standing start -id \S+ -param 'disk=it'\\''s b' backup$/, 'Start');
     await button(page, 'Show 1 new run').waitFor();
     assert.equal(await page.getByRole('link', { name: /^backup-/ }).count(), 1);
     const earlier = await page.getByRole('link', { name: /^backup-/ }).innerText(); // it has failed, so it may stay first
@@ -498,7 +495,7 @@ const steps = {
     const page = await open('/ui/run/tables');
     await waitForText(page, '5 of 5');
     await page.context().setOffline(true);
-    await waitForText(page, 'may be out of date');
+    await waitForText(page.getByRole('alert'), 'may be out of date');
     await page.context().setOffline(false);
     await page.getByRole('alert').waitFor({ state: 'detached' });
     for (const hint of ['wait for an election, or read with ?stale=true (-stale)', 'it may have been done: asking again is safe']) {
@@ -509,20 +506,4 @@ const steps = {
   },
 };
 
-let failed = 0;
-for (const [name, step] of Object.entries(steps)) {
-  const began = Date.now();
-  try {
-    await step();
-    assert.deepEqual(pageErrors, [], 'no script errors or foreign requests');
-    console.log(`ok   ${name} (${Date.now() - began} ms)`);
-  } catch (problem) {
-    failed++;
-    const shown = await browser.contexts().at(-1)?.pages()[0]?.locator('body').innerText() ?? '';
-    console.log(`FAIL ${name}: ${problem.stack}\n${pageErrors.join('\n')}\nThe page ends with: ${shown.replace(/\s+/g, ' ').slice(-700)}`);
-  }
-  pageErrors.length = 0;
-  for (const context of browser.contexts()) await context.close();
-}
-await browser.close();
-process.exit(failed ? 1 : 0);
+await runSteps(steps);

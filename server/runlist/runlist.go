@@ -28,7 +28,7 @@ type Query struct {
 	Namespace string // or state.AllNamespaces
 	Name      string // of the job; "" for any
 	Prefix    string // of the ID
-	Search    string // part of the ID or the job's name, in any case
+	Search    string // parts of the ID, the job's name or the parameters, in any case
 	Filter    string // identifies the Match function
 	Shares    bool   // also those of other regions; otherwise their home lists them
 }
@@ -166,13 +166,18 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 func (q Query) Selects(r *state.Run) bool {
 	isListed := r.Share == nil || q.Shares && r.Share.Lists == ""
 	return isListed && !r.IsPack() && (q.Name == "" || r.Job.Name == q.Name) && strings.HasPrefix(string(r.ID), q.Prefix) &&
-		(q.Namespace == state.AllNamespaces || r.Job.Namespace == q.Namespace) &&
-		(q.Search == "" || containsFold(string(r.ID), q.Search) || containsFold(r.Job.Name, q.Search) ||
-			containsFold(r.Job.Params().String(), q.Search))
+		(q.Namespace == state.AllNamespaces || r.Job.Namespace == q.Namespace) && (q.Search == "" || hasWords(r, q.Search))
 }
 
-func containsFold(s, part string) bool {
-	return strings.Contains(strings.ToLower(s), strings.ToLower(part))
+// hasWords reports whether a run's ID, name or parameters have each word of a search. An asterisk separates words too.
+func hasWords(r *state.Run, search string) bool {
+	text := strings.ToLower(string(r.ID) + " " + r.Job.Name + " " + r.Job.Params().String())
+	for word := range strings.FieldsSeq(strings.ToLower(strings.ReplaceAll(search, "*", " "))) {
+		if !strings.Contains(text, word) {
+			return false
+		}
+	}
+	return true
 }
 
 // replace removes the entries of changed runs and adds the updated ones, in place. Both are oldest first.

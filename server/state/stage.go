@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -123,4 +124,22 @@ func (v *view) SharingLimit(r *Run) (others []*Run) {
 		}
 	}
 	return others
+}
+
+// Stages returns the runs that have the same partitions as r, in the order of their creation, or nil if there is only r.
+func (s *Snapshot) Stages(r *Run) (ids []sheaf.RunID) {
+	first := cmp.Or(s.Run(r.Stage.First), r)
+	runs := []*Run{first}
+	for i := 0; i < len(runs); i++ {
+		for _, id := range runs[i].Dependents {
+			if x := s.Run(id); x != nil && slices.Contains(x.Stage.Upstream, runs[i].ID) && !slices.Contains(runs, x) {
+				runs = append(runs, x)
+			}
+		}
+	}
+	slices.SortFunc(runs, func(a, b *Run) int { return cmp.Compare(a.Created, b.Created) })
+	for i := 0; i < len(runs) && len(runs) > 1; i++ {
+		ids = append(ids, runs[i].ID)
+	}
+	return ids
 }

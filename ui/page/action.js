@@ -14,22 +14,23 @@ import { requireCapability } from './permissions.js';
  * @property {boolean} [danger] It cannot be undone.
  * @property {HTMLElement[]} [fields]
  * @property {() => string} command
- * @property {() => Promise<unknown>} run
+ * @property {(isRepeat: boolean) => Promise<unknown>} run A repeat follows a failure, which may have been a lost response. Text replaces done.
  * @property {string} done The toast after it has succeeded.
  */
 
 /** Asks to confirm an action, and offers the same as a command. @param {Action} action */
 export function confirmAction({ title, impact, command, verb, danger, fields, run, done }) {
   const problem = h('div');
+  let attempts = 0;
   const confirmButton = h('button', { type: 'submit', class: danger ? 'danger' : 'main' }, verb);
   const dialog = openDialog(title, h('form', {
     onsubmit: async (/** @type {Event} */ event) => {
       event.preventDefault();
       confirmButton.disabled = true;
       try {
-        await run();
+        const outcome = await run(attempts++ > 0);
         dialog.close();
-        toast(done);
+        toast(typeof outcome === 'string' ? outcome : done);
         refresh();
       } catch (error) {
         show(problem, problemText(error));

@@ -39,7 +39,7 @@ async function enter(path) {
   if (await loadPermissions()) void showScopeSelects();
   const signOut = () => {
     signIn('');
-    navigate(href('/sign-in'));
+    navigate(href('/sign-in', { namespace: '' })); // the next token may belong to another
   };
   show(account, h('button', { class: 'with-keyboard', onclick: listKeys }, 'Keys'),
     token() ? h('button', { onclick: signOut }, 'Sign out') : aclEnabled() && path !== '/sign-in' && link('/sign-in', 'Sign in', '', { back: currentURL() }));

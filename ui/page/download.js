@@ -1,4 +1,5 @@
 // Reads bytes from the agent, and saves them as files. A plain link cannot carry the token.
+import { toast } from './dialog.js';
 import { h } from './element.js';
 import { size } from './format.js';
 
@@ -20,7 +21,7 @@ export async function firstBytes(response, limit, progress) {
 }
 
 /**
- * A button that saves a response as a file, and shows its progress.
+ * A button that saves a response as a file, and shows its progress. The download continues if the button goes away.
  * @param {() => string} name @param {() => Promise<Response>} request @param {(problem: unknown) => void} onError
  */
 export function downloadButton(name, request, onError, text = 'Download') {
@@ -36,7 +37,7 @@ export function downloadButton(name, request, onError, text = 'Download') {
       h('a', { href, download }).click();
       setTimeout(() => URL.revokeObjectURL(href), 60_000);
     } catch (problem) {
-      onError(problem);
+      if (button.isConnected) onError(problem); else toast('The download has failed: ' + /** @type {Error} */ (problem).message);
     }
     button.textContent = text;
     button.ariaBusy = null;

@@ -2,7 +2,7 @@
 
 const integerFormat = new Intl.NumberFormat('en-US');
 const measureFormat = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 3 });
-const fullTimeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
+const fullTimeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'long' });
 const shortTimeFormat = new Intl.DateTimeFormat(undefined, { weekday: 'short', hour: '2-digit', minute: '2-digit' });
 /** @type {Record<string, number>} */
 const unitMs = { ms: 1, s: 1e3, m: 60e3, h: 3600e3, d: 86400e3 };
@@ -92,8 +92,11 @@ export function rowEntries({ typed }, row = {}) {
   return typed ? Object.entries(typed.columns ?? {}).flatMap(([column, name]) => column in row ? [[name, row[column]]] : []) : Object.entries(row);
 }
 
-/** Returns how many ended attempts are not the last of their partition. @param {import('./types').RunStub} run */
-export function repeatedAttempts({ totals, partitions }) { return totals ? totals.attempts + totals.lost_attempts - partitions.succeeded - partitions.failed : 0; }
+/** Returns how many ended attempts are not the last of their partition. @param {import('./types').Summary} run */
+export function repeatedAttempts({ totals, partitions, reduce }) {
+  const ofReduce = reduce ? reduce.failures + reduce.losses + Number(reduce.state === 'succeeded') : 0;
+  return totals ? totals.attempts + totals.lost_attempts - partitions.succeeded - partitions.failed - ofReduce : 0;
+}
 
 /** @param {import('./types').RunStub} run @param {Record<string, string>} [row] */
 export function rowText(run, row) { return oneLine(rowEntries(run, row).map(([k, v]) => `${k}=${v}`).join(' ')); }

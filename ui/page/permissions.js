@@ -54,3 +54,6 @@ export function requireCapability(capability) { return hasCapability(capability)
 
 /** @param {string} capability */
 export function missingCapabilityMessage(capability) { return `Not allowed: your token lacks the capability ${capability}.`; }
+
+/** Says that others cannot undo a pause, if that is so. */
+export function pauseLock() { return aclEnabled() && hasCapability('manage-acl') ? ' You have a management token, so only such a token can resume it.' : ''; }

@@ -4,7 +4,7 @@ import { problemText } from './problem.js';
 import { APIError } from './request.js';
 
 /** Milliseconds between two reads, and the maximum backoff after failures. */
-const pollInterval = 2000, maxBackoff = 15_000;
+const pollInterval = 2000, maxBackoff = 5000;
 
 /** Has every part of the page read its data now, as after an action. */
 export function refresh() { document.dispatchEvent(new Event('refresh')); }
@@ -12,7 +12,8 @@ export function refresh() { document.dispatchEvent(new Event('refresh')); }
 document.addEventListener('visibilitychange', refresh);
 
 /**
- * Calls load repeatedly while the page is visible, until the signal aborts or the agent rejects it permanently.
+ * Calls load repeatedly while the page is visible, until the signal aborts or the agent rejects the request or the token. What does not
+ * exist yet may come.
  * @param {AbortSignal} signal
  * @param {Element} problems Shows the error until a call succeeds.
  * @param {(signal: AbortSignal) => Promise<number | void>} load May return the milliseconds until the next call.
@@ -38,7 +39,7 @@ export function poll(signal, problems, load) {
     } catch (problem) {
       if (requestSignal.aborted) return;
       show(problems, problemText(problem));
-      if (problem instanceof APIError && problem.status < 429) return;
+      if (problem instanceof APIError && [400, 401, 403].includes(problem.status)) return;
       delay = Math.min(500 * 2 ** ++failures, maxBackoff);
     }
     if (delay < Infinity) timer = window.setTimeout(step, delay);

@@ -26,7 +26,7 @@ export function runPath(run, endpoint = '') { return '/job/' + encodeURIComponen
  * @param {string} path Below /v1.
  * @param {Query} [query]
  */
-function address(path, query = {}) {
+export function address(path, query = {}) {
   const region = setting('region');
   const text = Object.entries(/** @type {Query} */ ({ namespace: setting('namespace'), ...query })).flatMap(([name, value]) => {
     if (value === undefined || value === '' || value === false) return [];
@@ -37,6 +37,21 @@ function address(path, query = {}) {
 
 /** How long the agent may be silent, in milliseconds. The page makes no blocking reads. */
 const silenceLimit = 60_000;
+
+/** After this many milliseconds without a response, the page says that it waits. */
+const noticeDelay = 4000;
+let overdue = 0;
+
+/** Shows a notice while a response is overdue. @template T @param {Promise<T>} response */
+function noticeSilence(response) {
+  const count = (/** @type {number} */ change) => {
+    overdue += change;
+    /** @type {HTMLElement} */ (document.getElementById('silent')).hidden = overdue === 0;
+  };
+  let isOverdue = false;
+  const timer = setTimeout(() => { isOverdue = true; count(1); }, noticeDelay);
+  return response.finally(() => { if (isOverdue) count(-1); else clearTimeout(timer); });
+}
 
 /** Routes that list inputs, which may take any time without a byte. So may a log that is followed. */
 const silentRoutes = /^\/(inputs\/preview|standing\/[^/]+\/start)$/;
@@ -54,7 +69,7 @@ async function fetchWatched(url, init) {
     const timer = setTimeout(() => silence.abort(noAnswer()), silenceLimit);
     return promise.finally(() => clearTimeout(timer));
   };
-  const response = await within(fetch(url, { ...init, signal: AbortSignal.any([silence.signal, init.signal ?? silence.signal]) }));
+  const response = await within(noticeSilence(fetch(url, { ...init, signal: AbortSignal.any([silence.signal, init.signal ?? silence.signal]) })));
   const reader = response.status === 204 ? undefined : response.body?.getReader();
   return reader ? new Response(new ReadableStream({
     async pull(stream) {
@@ -125,4 +140,9 @@ export async function* textChunks(response) {
     if (done) return;
     yield value;
   }
+}
+
+/** Returns a new ID for a run of a job. With it, a request that is repeated after a lost response creates no second run. @param {string} job */
+export function newRunID(job) {
+  return job.slice(0, 24) + '-' + [...crypto.getRandomValues(new Uint8Array(8))].map((b) => (b % 32).toString(32)).join('');
 }

@@ -6,6 +6,9 @@ import { h } from './element.js';
 /** Settings that links keep, because they hold for the whole page. */
 const preservedParams = ['region', 'namespace'];
 
+/** For how many milliseconds the old view stays while the next one is loaded. */
+const loadingDelay = 500;
+
 /** @type {AbortController} */
 let current = new AbortController();
 /** @type {Route[]} */
@@ -58,7 +61,9 @@ async function render() {
   const path = location.pathname.replace(/^\/ui/, '') || '/';
   const found = routes.find((r) => r.path.test(path));
   for (const dialog of document.querySelectorAll('dialog')) dialog.remove();
+  const slow = setTimeout(() => signal.aborted || root.replaceChildren(h('h1', {}, 'Loading…')), loadingDelay);
   const [redirect, module] = await Promise.all([enter(path), found?.load().catch(() => null)]);
+  clearTimeout(slow);
   if (signal.aborted) return;
   if (redirect) {
     history.replaceState(null, '', redirect);
@@ -66,7 +71,8 @@ async function render() {
     return;
   }
   if (!found || !module) {
-    root.replaceChildren(h('h1', {}, 'Nothing here'), h('p', {}, found ? 'The agent does not answer. Load the page again. ' : 'There is no page at this address. ', link('/', 'Show all jobs')));
+    root.replaceChildren(h('h1', {}, 'Nothing here'), h('p', {}, found ? 'The agent does not answer. The page tries again. ' : 'There is no page at this address. ', link('/', 'Show all jobs')));
+    if (found) reloadAfterOutage(signal);
     return;
   }
   const parts = found.path.exec(path) ?? [];
@@ -76,6 +82,12 @@ async function render() {
   root.replaceChildren();
   if (document.activeElement === document.body) root.focus({ preventScroll: true });
   await module.view({ root, params, query: new URLSearchParams(location.search), signal });
+}
+
+/** Browsers do not repeat an import that has failed, so only a new page helps. @param {AbortSignal} signal */
+function reloadAfterOutage(signal) {
+  const timer = setInterval(() => fetch('/ui/', { signal, cache: 'no-store' }).then((response) => response.ok && location.reload(), () => {}), 2000);
+  signal.addEventListener('abort', () => clearInterval(timer));
 }
 
 /** Follows links within the page without loading it again. @param {typeof enter} prepare */

@@ -35,7 +35,7 @@ export interface Job {
     resources: { cpu: number; cores?: number; memory: string; devices?: { name: string; count: number }[]; unstated?: string[] };
   };
   inputs?: { source: string; mount: string; broadcast?: boolean }[]; outputs?: { path: string }[];
-  split?: { glob?: string; rows?: object; sweep?: { name: string; values: string[] }[] };
+  split?: { glob?: string; sweep?: { name: string; values: string[] }[] } & Partial<Record<'rows' | 'sheet' | 'from', { columns?: string[] }>>;
   parameters?: { name: string; value?: string; default?: string; from?: string }[]; meta?: Record<string, string>;
 }
 
@@ -52,7 +52,7 @@ export interface Summary extends RunStub {
   rate: number; eta_low?: string; eta_high?: string; bytes?: number; waiting?: string[]; slowest?: Partition[]; backups?: number;
   failures?: ErrorGroup[]; warnings?: string[]; conflict?: { message?: string; output: string; partitions: [number, number] };
   unreached?: number; copies?: SingleCopies; result_sha?: string; published?: string; published_cid?: string; reduce?: Partition;
-  regions?: Region[]; running_totals?: UsageTotals; reads?: string[]; started_by?: { cause: string; replaces?: string };
+  regions?: Region[]; running_totals?: UsageTotals; reads?: string[]; started_by?: { cause: string; replaces?: string }; stages?: string[];
   /** Added by the page. */
   job?: Job;
 }
@@ -60,7 +60,7 @@ export interface Summary extends RunStub {
 export interface Partition {
   index: number; row?: Record<string, string>; state: PartitionState; attempt: number; failures: number; losses: number; node?: string;
   exit_code?: number; reason?: string; started?: string; ended?: string; cpu_ms?: number; peak_memory_bytes?: number;
-  output_digest?: string; made_by?: { run: string; partition: number };
+  output_digest?: string; made_by?: { run: string; partition: number }; skipped?: boolean; file?: { path: string; more?: number };
 }
 
 export interface Attempt {
@@ -71,12 +71,12 @@ export interface Attempt {
 export interface Explanation { subject: string; state: string; reasons: { what: string; name?: string; nodes?: number }[] }
 
 export interface Timeline {
-  start?: string; end?: string; bucket_ms: number; others: number; slow_ms?: number; slow?: number; lanes: Lane[];
+  start?: string; end?: string; bucket_ms: number; others: number; median_ms?: number; slow_ms?: number; slow?: number; lanes: Lane[];
   idle?: { at_ms: number; duration_ms: number }[]; throughput?: number[]; throughput_ms?: number;
 }
 export interface Lane {
   node: string; name: string; ended: number; failed: number; now: number; busy?: number[];
-  tries?: TimelineAttempt[]; slowest?: TimelineAttempt[];
+  tries?: TimelineAttempt[]; slowest?: TimelineAttempt[]; failures?: TimelineAttempt[];
 }
 export interface TimelineAttempt { partition: number; start_ms: number; duration_ms: number; failed?: boolean; running?: boolean }
 
@@ -95,6 +95,8 @@ export interface Node {
   resources: { cpu?: number; memory?: string; disk?: string }; attributes?: Record<string, string>;
   drivers: { name: string; healthy: boolean; reason?: string }[]; drain?: { began: string; deadline?: string; done?: string }; avoided?: string;
   refuses?: string; load?: number; bottleneck?: string; registered: string; transient?: { pool: string; until?: string };
+  /** Of its drain. Added by the page. */
+  progress?: { running: number; outputs: number; waiting: string[] };
 }
 export interface NodeWork { cpu: number; memory_bytes: number; runs: { run: RunStub; assigned: number; running: string }[] }
 

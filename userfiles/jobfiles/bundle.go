@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,9 +22,9 @@ import (
 // Bundle has the files that came with a jobspec, by their paths. These are relative and clean. The files have no modes and times.
 type Bundle map[string][]byte
 
-// Attach gives a job the files of the bundle that the command line would, if they were all that is beside the jobspec. name is the file
-// name of that.
-func (b Bundle) Attach(ctx context.Context, job *sheaf.Job, name string) error {
+// Attach gives each job all files of the bundle, except the tables, and those that only other jobs name. name is the file name of the
+// jobspec.
+func (b Bundle) Attach(ctx context.Context, jobs []*sheaf.Job, name string, tables []string) error {
 	tmp, err := os.MkdirTemp("", "sheaf-bundle-")
 	if err != nil {
 		return err
@@ -35,7 +38,39 @@ func (b Bundle) Attach(ctx context.Context, job *sheaf.Job, name string) error {
 	if err != nil {
 		return err
 	}
-	dir := NewDir(jobspec.Source{Name: name, Dir: root}, []*sheaf.Job{job}, filter, Options{IsLasting: true})
+	dir := NewDir(jobspec.Source{Name: name, Dir: root}, jobs, filter, Options{IsLasting: true})
+	for _, job := range jobs {
+		if err := b.attachFound(ctx, dir, job); err != nil {
+			return err
+		}
+	}
+	for _, file := range slices.Sorted(maps.Keys(b)) {
+		takers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool {
+			return !slices.ContainsFunc(job.Tasks(), func(t *sheaf.Task) bool { return Index(t.Files, file) >= 0 })
+		})
+		switch {
+		case slices.Contains(tables, file):
+			continue
+		case filter.IsSecret(file) || slices.ContainsFunc(strings.Split(file, "/"), ignore.HasSecretName):
+			if len(takers) == 0 {
+				return sheaf.Invalid.Errorf("%q is a secret file, and the cluster would store it with the job", file).WithField("file").
+					WithHint("leave it out and use a secret block, or name it in a file block")
+			}
+			continue
+		case len(takers) == 0:
+			if takers, err = jobs, b.checkFolder(jobs, file); err != nil {
+				return err
+			}
+		}
+		for _, job := range takers {
+			b.attachFile(job, file)
+		}
+	}
+	return nil
+}
+
+// attachFound gives the tasks of a job the files that the command line would, if the bundle were all that is beside the jobspec.
+func (b Bundle) attachFound(ctx context.Context, dir *Dir, job *sheaf.Job) error {
 	for _, t := range job.Tasks() {
 		if err := b.attachNamed(t); err != nil {
 			return err
@@ -51,6 +86,37 @@ func (b Bundle) Attach(ctx context.Context, job *sheaf.Job, name string) error {
 		}
 	}
 	return nil
+}
+
+func (b Bundle) attachFile(job *sheaf.Job, file string) {
+	for _, t := range job.Tasks() {
+		if Index(t.Files, file) < 0 {
+			t.Files = append(t.Files, sheaf.JobFile{Path: file, Data: b[file], Executable: scriptscan.IsExecutable(b[file])})
+		}
+	}
+}
+
+// checkFolder rejects a file that the jobs name only in a folder. Most clients send just the last part of a path.
+func (b Bundle) checkFolder(jobs []*sheaf.Job, file string) (err error) {
+	mention := regexp.MustCompile(`(?:^|[^\w./$}-])(?:\./)?((?:[\w-][\w.-]*/)*)` + regexp.QuoteMeta(file) + `(?:$|[^\w.-])`)
+	isNamed := false
+	for _, job := range jobs {
+		for _, t := range job.Tasks() {
+			t.EachText(func(text string) {
+				for _, m := range mention.FindAllStringSubmatch(text, -1) {
+					isNamed = isNamed || m[1] == ""
+					if whole := m[1] + file; b[whole] == nil && Enclosing(LinkNames(job, t), whole) == "" {
+						err = sheaf.Invalid.Errorf("the job names %q, but the file was sent as %q", whole, file).WithField("file").
+							WithHintf("write -F 'file=@%s;filename=%[1]s'", whole)
+					}
+				}
+			})
+		}
+	}
+	if isNamed {
+		return nil
+	}
+	return err
 }
 
 // write creates the files in a new directory.

@@ -123,7 +123,7 @@ func (u *upstream) next(ctx context.Context, timeout <-chan time.Time, tried []s
 			i := slices.IndexFunc(servers, func(m gossip.Member) bool { return preferred != nil && m.Address == *preferred })
 			return servers[max(i, 0)], nil
 		}
-		errNoServer := sheaf.Unavailable.New("no server is known").WithHint("check `join` in the configuration")
+		errNoServer := sheaf.Unavailable.New("no server is known").WithHint("check that a server runs, and `join` in the configuration")
 		if len(tried) > 0 {
 			return gossip.Member{}, errNoServer
 		}
@@ -168,7 +168,7 @@ func (p *Proxy) awaitLeader(ctx context.Context, timeout <-chan time.Time, faile
 				err = sheaf.Unavailable.Errorf("the leader at %s does not answer", address).WithHint(sheaf.HintTryAgain)
 			default:
 				err = sheaf.Unavailable.Errorf("the leader at %s is not in the gossip pool", address).
-					WithHint("check `join` in the configuration")
+					WithHint("check that it runs, and `join` in the configuration")
 			}
 			return m, false, err
 		}

@@ -128,3 +128,7 @@ func (p *Pipeline) MissesFiles(job *sheaf.Job) func(api.Ended) bool {
 
 // PrintMissed prints the warnings that follow from the traces of a run.
 func (p *Pipeline) PrintMissed(id sheaf.RunID) { p.Missed.report(id).print(p.UI) }
+
+func (p *Pipeline) has(name string) bool {
+	return slices.ContainsFunc(p.Jobs, func(job *sheaf.Job) bool { return job.Name == name })
+}

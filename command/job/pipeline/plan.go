@@ -71,7 +71,7 @@ func (p *Pipeline) planJob(ctx context.Context, job *sheaf.Job, earlier []jobPla
 	if r.WaitsFor != nil {
 		return r, nil
 	}
-	alone := p.withoutOrder(job)
+	alone := jobspec.Pin(job, p.Jobs, nil)
 	eligible, err := p.countEligible(ctx, alone)
 	if err != nil {
 		return r, err

@@ -56,7 +56,7 @@ func (p *Pipeline) Submit(ctx context.Context, send func(context.Context, api.Su
 			continue
 		}
 		req := api.SubmitRequest{ID: cmp.Or(p.ID, sheaf.NewRunID(job.Name)), Hold: p.Hold || !p.IsSingle, Rerun: p.reruns(job),
-			Job: p.pin(job)}
+			Job: jobspec.Pin(job, p.Jobs, p.Runs)}
 		err := p.checkPlacement(ctx, req.Job)
 		if err == nil {
 			var reply api.SubmitReply
@@ -109,30 +109,6 @@ func WarnMaybeCreated(ui *output.UI, id sheaf.RunID, err error) {
 	if mayHaveSucceeded(err) {
 		ui.Warnf("run %s may have been created; to submit the job again without running it twice, add -id %s", id, id)
 	}
-}
-
-// pin returns a copy of a job that depends on this pipeline's runs by their IDs. It then reads their results, even if someone submits
-// a job of the same name meanwhile.
-func (p *Pipeline) pin(job *sheaf.Job) sheaf.Job {
-	pinned := p.withoutOrder(job)
-	needs := jobspec.Dependencies(job)
-	for _, run := range p.Runs {
-		if slices.Contains(needs, run.Name) {
-			pinned.After = append(pinned.After, string(run.ID))
-		}
-	}
-	return pinned
-}
-
-// withoutOrder returns a job that comes after no other job of the pipeline.
-func (p *Pipeline) withoutOrder(job *sheaf.Job) sheaf.Job {
-	j := *job
-	j.After = slices.DeleteFunc(slices.Clone(j.After), p.has)
-	return j
-}
-
-func (p *Pipeline) has(name string) bool {
-	return slices.ContainsFunc(p.Jobs, func(job *sheaf.Job) bool { return job.Name == name })
 }
 
 // checkPlacement prints the agent's warnings about a job. If it is owned and cannot be placed, it would wait forever.

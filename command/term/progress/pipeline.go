@@ -21,10 +21,10 @@ const maxRunLines = 16
 const stallTime = 5 * time.Second
 
 // WatchAll shows the progress of several runs in one display until all have ended, and returns their last summaries. With quiet, a
-// redirected stderr gets a line only when nothing runs, with the reason. onUpdate gets all summaries after each change.
+// redirected stderr gets a line only when nothing runs, with the reason, and for the stages of samples that take long. onUpdate gets all summaries after each change.
 func WatchAll(ctx context.Context, ui *output.UI, c *api.Client, runs []sheaf.RunStub, quiet bool,
 	onUpdate func([]sheaf.RunSummary)) ([]sheaf.RunSummary, error) {
-	b := &board{ui: ui, quiet: quiet, onUpdate: onUpdate, lastActive: time.Now()}
+	b := &board{ui: ui, quiet: quiet, onUpdate: onUpdate, began: time.Now(), lastActive: time.Now()}
 	for _, run := range runs {
 		b.runs = append(b.runs, sheaf.RunSummary{RunStub: run})
 	}
@@ -59,6 +59,7 @@ type board struct {
 
 	onUpdate   func([]sheaf.RunSummary)
 	quiet      bool
+	began      time.Time
 	lastActive time.Time // when a run was last seen working
 }
 
@@ -78,7 +79,8 @@ func (r *boardRow) update(s sheaf.RunSummary) {
 		r.lastActive = time.Now()
 	}
 	isStalled := len(s.Waiting) > 0 && time.Since(r.lastActive) > stallTime
-	if r.log == nil || r.quiet && !isStalled {
+	isLongStage := s.Stages != nil && time.Since(r.began) > stallTime
+	if r.log == nil || r.quiet && !isStalled && !isLongStage {
 		return
 	}
 	if s.Status != sheaf.RunFailed { // the outcome distinguishes failed runs from those that could not start

@@ -73,6 +73,7 @@ func (b *bench) everyday(ctx context.Context) error {
 	var failed error
 	for _, row := range everydayRows {
 		r := &everydayRun{shellBench: s, work: filepath.Join(s.dir, row.key)}
+		row.key, row.name = "everyday."+row.key, "everyday: "+row.name
 		if err := errors.Join(r.measureRow(ctx, row), os.RemoveAll(r.work)); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", row.name, err))
 		}
@@ -128,8 +129,7 @@ func (r *everydayRun) compareRow(ctx context.Context, row everydayRow) error {
 		_, err = measureCommand(r.script(ctx, row.check, r.asRoot))
 	}
 	if err == nil {
-		r.add(Figure{Key: "everyday." + row.key, Name: "everyday: " + row.name, Value: ratio, Unit: "x", Target: row.goal, AtMost: true,
-			Detail: detail})
+		r.add(Figure{Key: row.key, Name: row.name, Value: ratio, Unit: "x", Target: row.goal, AtMost: true, Detail: detail})
 	}
 	return err
 }

@@ -23,6 +23,7 @@ import (
 // parts are the measurements, in the order in which they run.
 var parts = []part{
 	{"everyday", "the commands that users type most, vs. xargs, make and the like", (*bench).everyday},
+	{"samples", "a pipeline over a sheet of samples, vs. Snakemake", (*bench).samples},
 	{"start", "starting an agent, and its memory when idle", (*bench).start},
 	{"latency", "one no-op from submission to seen commit", (*bench).latency},
 	{"wasm", "no-op WebAssembly partitions on one agent", (*bench).wasm},

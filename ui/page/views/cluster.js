@@ -17,6 +17,8 @@ import { duration, parseBytes, pluralize, number, oneLine, singleCopies, size } 
 const perPage = 50;
 /** Milliseconds between reads of things that seldom change. */
 const slowInterval = 5000;
+/** As `agent node drain` sends it. */
+const drainDeadline = '1h0m0s';
 /** The runs that have partitions to place, or none on a node, and how many of them are explained. */
 const unplaced = 'partitions.pending > 0 || partitions.assigned + partitions.running == 0', maxExplained = 5;
 
@@ -33,7 +35,7 @@ export function view({ root, query, signal }) {
   const nodes = table('Nodes', ['Node', 'Status', 'Load', 'Resources', 'Drivers', '']), pager = new Pager(query, 'page', () => reload());
   const reload = section('Nodes', 'read-nodes', [nodes.element, pager.element], async (pollSignal) => {
     const { data, next, total, troubled } = await read('/nodes', { troubled_first: true, per_page: perPage, next_token: pager.token }, pollSignal);
-    nodes.fill(data.map(nodeRow), 'No client has joined yet.');
+    nodes.fill((await Promise.all(/** @type {Node[]} */ (data).map((n) => withDrain(n, pollSignal)))).map(nodeRow), 'No client has joined yet.');
     pager.update(next, pluralize(total, 'node') + (troubled ? `; ${pluralize(troubled, 'needs', 'need')} a look` : ''));
   });
 
@@ -113,11 +115,17 @@ function poolRow(p) {
 /** @param {Node} n */
 function isDraining(n) { return Boolean(n.drain && !n.drain.done); }
 
+/** Adds the progress of its drain to a node. @param {Node} n @param {AbortSignal} signal @returns {Promise<Node>} */
+export async function withDrain(n, signal) {
+  return isDraining(n) ? { ...n, progress: (await read(`/node/${encodeURIComponent(n.id)}/drain`, {}, signal)).data } : n;
+}
+
 /** @param {Node} n */
 export function nodeState(n) {
-  const reason = n.refuses || n.avoided && 'avoided: ' + n.avoided;
-  return [n.status === 'down' ? badge('down') : isDraining(n) ? badge('running', 'draining') : n.eligible && !n.refuses ? badge('ready') : badge('paused', 'no new work'),
-    reason && h('span', { class: 'why', title: reason }, reason)];
+  const left = n.progress && [`${pluralize(n.progress.running, 'execution')} and ${pluralize(n.progress.outputs, 'output')} left`, ...n.progress.waiting].join('; ');
+  const reason = left || n.refuses || n.avoided && 'avoided: ' + n.avoided, isEmpty = n.drain?.done && !n.eligible;
+  return [n.status === 'down' ? badge('down') : isDraining(n) ? badge('running', 'draining')
+    : n.eligible && !n.refuses ? badge('ready') : badge('paused', isEmpty ? 'empty' : 'no new work'), reason && h('span', { class: 'why', title: reason }, reason)];
 }
 
 /** @param {Node} n */
@@ -157,7 +165,9 @@ async function drain({ id, name }, cancel) {
   const path = `/node/${encodeURIComponent(id)}/drain`, { running, outputs } = (await read(path)).data;
   return {
     title: (cancel ? 'Cancel the drain of ' : 'Drain ') + name, verb: cancel ? 'Cancel the drain' : 'Drain', done: 'Changed ' + name,
-    impact: cancel ? 'The node gets work again.' : `It gets no new work. ${pluralize(running, 'execution')} will finish or move, and ${pluralize(outputs, 'output')} will move to other nodes.`,
-    command: () => command('node drain', [cancel && '-cancel', id], ''), run: () => send('POST', path, { body: { cancel } }),
+    impact: cancel ? 'The node gets work again.' : `It gets no new work. ${pluralize(running, 'execution')} may continue for an hour, and ${pluralize(outputs, 'output')} will move to other nodes.`,
+    command: () => command('node drain', [cancel && '-cancel', id], ''),
+    run: async (isRepeat) => isRepeat && cancel && !(await read(path)).data.node.drain
+      || send('POST', path, { body: { cancel: cancel || undefined, deadline: drainDeadline } }),
   };
 }

@@ -7,7 +7,7 @@ import { read } from '../request.js';
 import { updateQuery } from '../router.js';
 import { savedFilters } from '../saved_filters.js';
 import { pluralize, number, isTerminal } from '../format.js';
-import { runColumns, runRow } from './run_row.js';
+import { runColumns, runRow, updateRuns } from './run_row.js';
 import { standingJobs } from './standing.js';
 
 /** @typedef {import('../types').RunStub} RunStub */
@@ -16,8 +16,8 @@ import { standingJobs } from './standing.js';
 const perPage = 25;
 const statuses = ['', 'unfinished', 'failed', 'succeeded', 'cancelled'];
 
-/** A word matches within IDs and names. Anything else is an expression. @param {string} text */
-function asQuery(text) { return /^[\w.-]*$/.test(text) ? { search: text } : { filter: text }; }
+/** Text with an operator is an expression. Other words match within IDs, names and parameters. @param {string} text */
+function asQuery(text) { return /[<>]|[=!]=|&&|\|\||^!/.test(text) ? { filter: text } : { search: text }; }
 
 /** Counts the runs that a status selects. @param {Totals} totals @param {string} statusFilter */
 function countRuns(totals, statusFilter) {
@@ -60,13 +60,6 @@ export function view(context) {
       tile('succeeded', all.last_day.succeeded ?? 0, 'succeeded in 24h'));
   }
 
-  /** Updates each row in its place, even if its run has left the page. @param {RunStub[]} page @param {AbortSignal} pollSignal */
-  async function update(page, pollSignal) {
-    const ids = rows.filter((r) => !r.deleted && !page.some((p) => p.id === r.id)).map((r) => r.id).join(',');
-    const current = page.concat(ids ? (await read('/jobs', { ids }, pollSignal)).data : []);
-    rows = rows.map((r) => current.find((p) => p.id === r.id) ?? { ...r, deleted: true });
-  }
-
   const reload = poll(signal, problem, async (pollSignal) => {
     show(buttons, statuses.map((s) => h('button', { 'aria-pressed': String(s === statusFilter), onclick: () => choose(s) }, s || 'all')));
     if (!rows.length && !pager.element.firstChild) list.fill([], 'Reading the runs…');
@@ -74,8 +67,11 @@ export function view(context) {
     const [page, all, matching] = await Promise.all([
       read('/jobs', { ...searchQuery, status: statusFilter, active_first: true, per_page: perPage, next_token: pager.token }, pollSignal),
       read('/jobs/totals', {}, pollSignal).then((totals) => { showTiles(totals.data); return totals; }), // a new expression takes longer
-      searchText ? read('/jobs/totals', searchQuery, pollSignal) : null]);
-    if (rows.length) await update(page.data, pollSignal); else [rows, next] = [page.data, page.next];
+      searchText ? read('/jobs/totals', searchQuery, pollSignal) : null]).catch((error) => {
+      if (!rows.length && !pollSignal.aborted) list.fill([], ''); // those of the query before
+      throw error;
+    });
+    if (rows.length) rows = await updateRuns(rows, page.data, pollSignal); else [rows, next] = [page.data, page.next];
     // A run that has ended makes room for an older one, which is not new.
     const newest = Math.max(...rows.map((r) => Date.parse(r.submitted)));
     const added = /** @type {RunStub[]} */ (page.data).filter((p) => !rows.some((r) => r.id === p.id) && (p.status !== 'succeeded' || Date.parse(p.submitted) >= newest)).length;

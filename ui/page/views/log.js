@@ -9,7 +9,7 @@ import { read, runPath, send, textChunks } from '../request.js';
 import { updateQuery } from '../router.js';
 import { pluralize, number, terminalLines } from '../format.js';
 
-/** @typedef {import('../types').RunStub} RunStub */
+/** @typedef {import('../types').Summary} RunStub */
 
 /** How many lines and characters stay in the page. A download has the earlier ones. */
 const maxLines = 5000, maxCharacters = 1 << 20;
@@ -35,7 +35,7 @@ export function openLog(run, partition, stderr, view) {
   const stream = () => stderr ? 'stderr' : 'stdout';
   const search = h('input', { type: 'search', placeholder: 'Search', 'aria-label': 'Search the log', value: new URLSearchParams(location.search).get('find') });
   const address = () => ({ log: String(partition), stream: stream(), find: search.value });
-  const partitionInput = h('input', { type: 'number', min: 0, max: run.partitions.total - 1, required: true });
+  const partitionInput = h('input', { type: 'number', min: 0, max: run.reduce?.index ?? run.partitions.total - 1, required: true });
   const streams = h('span', { class: 'choice' });
   const nextFailed = async () => selectPartition(await firstIn(run, 'failed', partition + 1) ?? await firstIn(run, 'failed') ?? partition);
   const { signal } = openPanel({ title: `Logs of ${run.id}`, kind: 'wide', address: address(), view },
@@ -50,7 +50,7 @@ export function openLog(run, partition, stderr, view) {
     draw();
   };
 
-  let printed = '', drawTimer = 0;
+  let printed = '', drawTimer = 0, attempt = '', streamed = '', mayFallBack = stderr;
   function draw() {
     drawTimer = 0;
     const lines = terminalLines(printed).slice(-maxLines), wanted = search.value.toLowerCase();
@@ -58,8 +58,8 @@ export function openLog(run, partition, stderr, view) {
     const atEnd = text.scrollTop + text.clientHeight >= text.scrollHeight - 8;
     show(text, shown.join('\n'));
     if (atEnd) text.scrollTop = text.scrollHeight;
-    show(state, wanted && `${number(shown.length)} of `, pluralize(lines.length, 'line'),
-      (lines.length === maxLines || printed.length === maxCharacters) && ', the newest ones. The download has all.');
+    show(state, attempt && h('span', {}, attempt + ': '), h('span', {}, wanted && `${number(shown.length)} of `, pluralize(lines.length, 'line'),
+      (lines.length === maxLines || printed.length === maxCharacters) && ', the newest ones. The download has all.'));
   }
 
   /** @param {number} n */
@@ -68,19 +68,32 @@ export function openLog(run, partition, stderr, view) {
     reload();
   }
 
+  /** @param {string} name */
+  function selectStream(name) {
+    [stderr, mayFallBack] = [name === 'stderr', false];
+    reload();
+  }
+
   const reload = poll(signal, problem, async (pollSignal) => {
     updateQuery(address());
-    partitionInput.value = String(partition);
-    show(streams, ['stdout', 'stderr'].map((name) => h('button', { 'aria-pressed': String(name === stream()), onclick: () => { stderr = name === 'stderr'; reload(); } }, name)));
-    printed = '';
+    if (document.activeElement !== partitionInput) partitionInput.value = String(partition);
+    show(streams, ['stdout', 'stderr'].map((name) => h('button', { 'aria-pressed': String(name === stream()), onclick: () => selectStream(name) }, name)));
+    const p = /** @type {import('../types').Partition} */ ((await read(`/partition/${encodeURIComponent(run.id)}/${partition}`, {}, pollSignal)).data);
+    const wanted = [partition, stream(), p.attempt].join(), hasBegun = p.attempt > 0 || p.state === 'reused';
+    attempt = hasBegun ? `Attempt ${p.attempt}` : p.state === 'pending' ? 'It has not run yet' : 'It has not run';
+    if (wanted === streamed) return 1000;
+    [printed, streamed] = ['', ''];
     show(problem);
     draw();
+    if (!hasBegun) return 1000;
     const response = await send('GET', runPath(run, 'logs'), { query: { partition, stderr, follow: true, tail: maxLines }, signal: pollSignal });
     for await (const chunk of textChunks(response)) {
-      if (pollSignal.aborted) break;
+      pollSignal.throwIfAborted();
       printed = (printed + chunk).slice(-maxCharacters);
       drawTimer ||= window.setTimeout(draw, 100);
     }
-    return Infinity;
+    streamed = wanted;
+    if (mayFallBack && !printed && p.state === 'failed') selectStream('stdout'); // many programs print their errors there
+    return 0;
   });
 }

@@ -4,14 +4,15 @@ import { command, shellQuote } from '../command.js';
 import { h, show } from '../element.js';
 import { onKeys } from '../keys.js';
 import { problemText } from '../problem.js';
-import { lines, send } from '../request.js';
-import { hasCapability, requireCapability } from '../permissions.js';
+import { APIError, newRunID, read, runPath, send } from '../request.js';
+import { requireCapability } from '../permissions.js';
 import { navigate, href } from '../router.js';
 import { setting } from '../session.js';
-import { pluralize, number, size } from '../format.js';
+import { curlLine, fileChooser, forgetFiles, toForm } from './new_files.js';
+import { describePlan, isStanding } from './new_plan.js';
 
-/** Where the text stays until it is submitted, so that leaving the view loses nothing. */
-const draftKey = 'sheaf-draft';
+/** Where the text stays, so that leaving the view loses nothing, and the ID of the run that it has become. */
+const draftKey = 'sheaf-draft', runKey = 'sheaf-draft-run';
 
 const example = `job "hello" {
   count = 3
@@ -26,12 +27,11 @@ const example = `job "hello" {
 `;
 
 /** @param {import('../types').ViewContext} place */
-export function view({ root, signal }) {
+export function view({ root, query, signal }) {
   const text = h('textarea', { spellcheck: 'false', autocapitalize: 'off', wrap: 'off', 'aria-label': 'Jobspec', rows: 20 });
   const gutter = h('div', { class: 'gutter', 'aria-hidden': 'true' }), output = h('div', { 'aria-live': 'polite' });
-  const picker = h('input', { type: 'file', multiple: true });
-  root.append(h('h1', {}, 'New run'), h('div', { class: 'editor' }, gutter, text),
-    h('p', {}, h('label', {}, 'Scripts and other files that the job names ', picker)), h('p', { class: 'actions' },
+  const files = fileChooser(setText);
+  root.append(h('h1', {}, 'New run'), h('div', { class: 'editor' }, gutter, text), files.element, h('p', { class: 'actions' },
     h('button', { onclick: () => check(false) }, 'Check and plan'), h('button', { class: 'main', onclick: () => check(true), ...requireCapability('submit-jobs') }, 'Run…')), output);
 
   /** @param {number[]} errorLines The lines with errors. */
@@ -41,11 +41,25 @@ export function view({ root, signal }) {
   }
   text.value = sessionStorage.getItem(draftKey) ?? example;
   text.onscroll = () => { gutter.scrollTop = text.scrollTop; };
-  text.oninput = () => {
-    numberLines([]);
-    sessionStorage.setItem(draftKey, text.value);
-  };
+  text.oninput = () => setText(text.value);
   numberLines([]);
+
+  /** @param {string} hcl */
+  function setText(hcl) {
+    if (text.value !== hcl) text.value = hcl;
+    numberLines([]);
+    sessionStorage.setItem(draftKey, hcl);
+    sessionStorage.removeItem(runKey);
+  }
+
+  const earlier = query.get('from');
+  if (earlier && earlier !== sessionStorage.getItem(runKey)) {
+    jobspecOf(earlier, signal).then((hcl) => {
+      forgetFiles();
+      files.draw();
+      setText(hcl);
+    }, (problem) => show(output, problemText(problem)));
+  }
 
   /** Marks the lines with errors, and puts the cursor at the first one. @param {Error} problem */
   function mark(problem) {
@@ -63,75 +77,68 @@ export function view({ root, signal }) {
   async function check(andRun) {
     checking.abort();
     checking = new AbortController();
-    const pollSignal = AbortSignal.any([signal, checking.signal]), hcl = text.value, files = [...picker.files ?? []];
+    const pollSignal = AbortSignal.any([signal, checking.signal]), hcl = text.value;
     show(output, h('p', { class: 'quiet' }, 'Planning…'));
     try {
-      const job = await (await send('POST', '/jobs/parse', { body: { hcl, has_files: files.length > 0 || undefined }, signal: pollSignal })).json();
-      if (job.namespace === 'default' && !['', '*'].includes(setting('namespace'))) job.namespace = setting('namespace');
-      if (files.length > 0 && (job.periodic || job.trigger)) throw new Error('A standing job cannot get files here: submit it with agent job run.');
-      const plan = await describePlan(withEmptyFiles(job), pollSignal);
+      const form = await toForm(hcl);
+      /** @type {any[]} */
+      const jobs = await (await send('PUT', '/jobs/parse', { body: form, signal: pollSignal })).json();
+      for (const job of jobs) if (job.namespace === 'default' && !['', '*'].includes(setting('namespace'))) job.namespace = setting('namespace');
+      if (jobs.length > 1 && isStanding(jobs[0])) throw new Error('Submit a file of several standing jobs with agent job run, which stores all of them or none.');
+      const plan = await describePlan(jobs, pollSignal);
       show(output, !andRun && plan);
-      if (andRun) submit(job, hcl, files, plan);
+      if (andRun) confirmAction({ title: 'Run ' + jobs.map((job) => job.name).join(', '), verb: 'Run', impact: plan, ...(isStanding(jobs[0]) ? store : submit)(jobs.at(-1), hcl, form) });
     } catch (problem) {
       if (pollSignal.aborted) return;
-      show(output, problemText(problem));
+      show(output, problemText(forPage(problem)));
       mark(/** @type {Error} */ (problem));
     }
   }
   onKeys('e', 'edit the jobspec', () => text.focus(), signal);
 }
 
-/** Lets the plan accept the file blocks whose content comes with the form. @param {any} job */
-function withEmptyFiles(job) {
-  for (const file of [...job.task.files ?? [], ...job.reduce?.task.files ?? []]) if (!file.source) file.data ??= '';
-  return job;
-}
-
-/** @param {string} id @param {string} hcl @param {File[]} files */
-function toForm(id, hcl, files) {
-  const form = new FormData();
-  form.append('id', id);
-  form.append('jobspec', new Blob([hcl]), 'jobspec'); // a text field would get other line ends
-  for (const file of files) form.append('file', file);
-  return form;
-}
-
-/** Describes a run of a job. @param {any} job @param {AbortSignal} signal */
-async function describePlan(job, signal) {
-  const isStanding = job.periodic || job.trigger, warning = (/** @type {string} */ text) => h('p', { class: 'note warning' }, text);
-  const intro = isStanding && h('p', {}, `The cluster would keep ${job.name}, in place of any standing job of that name.`);
-  if (job.split?.rows && !job.split.rows.columns?.length) return h('p', {}, `Each row of ${job.split.rows.file} would run.`);
-  try {
-    const plan = await (await send('POST', '/jobs/plan', { body: job, signal })).json();
-    let total;
-    const isRegional = job.inputs?.some((/** @type {{ region?: string }} */ input) => input.region); // only that region can list it
-    if (job.split && !isRegional && hasCapability('preview-files')) {
-      const response = await send('POST', '/inputs/preview', { body: { job, limit: 1 }, headers: { Prefer: 'return=minimal' }, signal });
-      for await (const line of lines(response)) total = line.total ?? total;
-    }
-    const count = job.split ? total?.partitions : job.count;
-    return [intro, h('p', {}, h('b', {}, `${count === undefined ? 'The job' : pluralize(count, 'partition')} would run`),
-      total?.bytes > 0 && ` over ${pluralize(total.atoms, 'file')} with ${size(total.bytes)}`, ` on ${pluralize(plan.eligible_nodes, 'node')}`, plan.slots > 0 && `, up to ${number(plan.slots)} at once`, '.'),
-    [...(plan.obstacles ?? []).map((/** @type {{ what: string }} */ o) => o.what), ...plan.warnings ?? [], ...total?.warnings ?? []].map(warning)];
-  } catch (problem) {
-    if (!isStanding || signal.aborted) throw problem;
-    return [intro, warning('It could not run now: ' + /** @type {Error} */ (problem).message)]; // its data may come later
+/** Replaces advice about flags, which the page does not have. @param {unknown} problem */
+function forPage(problem) {
+  if (problem instanceof APIError) {
+    problem.message = problem.message.replace(/give it with -var .*/g, 'give it a default');
+    if (/ -F /.test(problem.hint)) problem.hint = 'Choose the folder of the jobspec, so that its files keep their paths.';
+    else if (/ -(upload|param)\b/.test(problem.hint)) problem.hint = problem.field === 'file' ? 'Make the large ones an input.' : 'Give them defaults.';
   }
+  return problem;
 }
 
-/** @param {any} job @param {string} hcl @param {File[]} files @param {import('../element.js').Child} plan */
-function submit(job, hcl, files, plan) {
-  const isStanding = job.periodic || job.trigger, namespace = job.namespace === 'default' ? '' : job.namespace;
-  // The ID makes the request idempotent, so a retry after a lost response creates no second run.
-  const id = job.name.slice(0, 48) + '-' + [...crypto.getRandomValues(new Uint8Array(8))].map((b) => (b % 32).toString(32)).join('');
-  confirmAction({
-    title: `Run ${job.name}`, verb: 'Run', impact: plan, done: isStanding ? `The cluster keeps ${job.name} now` : 'Submitted ' + id,
-    command: () => `printf %s ${shellQuote(hcl)} | ${command('job run', ['-'])}`,
+/** Returns the jobspec of a run. It reads the newest results of other jobs, and not those that the run has read. @param {string} id @param {AbortSignal} signal */
+async function jobspecOf(id, signal) {
+  let hcl = await (await send('GET', runPath({ id }, 'jobspec'), { signal })).text();
+  for (const run of new Set(/** @type {string[]} */ ((await read(runPath({ id }, 'summary'), {}, signal)).data.reads ?? []))) {
+    const { name } = (await read(runPath({ id: run }, 'summary'), {}, signal)).data;
+    hcl = hcl.replaceAll(`"job://${run}/`, `"job://${name}/`).replaceAll(`"${run}"`, `"${name}"`);
+  }
+  return hcl;
+}
+
+/** @param {{ namespace: string }} job */
+function namespaceOf({ namespace }) { return namespace === 'default' ? '' : namespace; }
+
+/** @param {any} job @param {string} hcl */
+function store(job, hcl) {
+  return {
+    done: `The cluster keeps ${job.name} now`, command: () => `printf %s ${shellQuote(hcl)} | ${command('job run', ['-'])}`,
+    run: () => send('PUT', '/standing', { body: { job } }).then(() => navigate(href('/', { namespace: namespaceOf(job) }))),
+  };
+}
+
+/** @param {any} last The job that the others lead to. @param {string} hcl @param {FormData} form */
+function submit(last, hcl, form) {
+  const query = { namespace: last.namespace };
+  form.append('id', newRunID(last.name));
+  return {
+    done: 'Submitted ' + last.name, command: () => curlLine(form, hcl, query),
     run: async () => {
-      if (files.length > 0) await send('PUT', '/jobs', { query: { namespace: job.namespace }, body: toForm(id, hcl, files) });
-      else await send('PUT', isStanding ? '/standing' : '/jobs', { body: isStanding ? { job } : { id, job } });
-      sessionStorage.removeItem(draftKey);
-      navigate(href(isStanding ? '/' : '/run/' + id, { namespace }));
+      const { run } = await (await send('PUT', '/jobs', { query, body: form })).json();
+      sessionStorage.setItem(draftKey, hcl);
+      sessionStorage.setItem(runKey, run.id);
+      navigate(href('/run/' + run.id, { namespace: namespaceOf(last) }));
     },
-  });
+  };
 }

@@ -1,6 +1,5 @@
 // Names partitions by their files or rows.
-import { hasCapability } from '../permissions.js';
-import { read } from '../request.js';
+import { read, runPath } from '../request.js';
 import { partitionsLink } from '../status.js';
 import { filesText, rowText } from '../format.js';
 
@@ -28,11 +27,6 @@ export function partitionLinks(signal, redraw) {
 
 /** @param {Summary} run @param {number} partition @param {AbortSignal} signal */
 async function readName(run, partition, signal) {
-  const { split, inputs = [] } = run.job ?? {};
-  const path = `/partition/${encodeURIComponent(run.id)}/${partition}`;
-  if (split?.rows || split?.sweep) return rowText(run, (await read(path, {}, signal)).data.row);
-  if (!split || !hasCapability('read-outputs')) return '';
-  const { atoms, total } = (await read(path + '/inputs', { atoms: 1 }, signal)).data;
-  const broadcasts = inputs.filter((input) => input.broadcast).length;
-  return atoms.length > 0 ? filesText({ path: atoms[0].path, more: total - 1 - broadcasts }) : '';
+  const [p] = /** @type {import('../types').Partition[]} */ ((await read(runPath(run, 'partitions'), { partitions: partition, files: true }, signal)).data);
+  return p.file ? filesText(p.file) : rowText(run, p.row);
 }

@@ -8,7 +8,7 @@ import { read, runPath } from '../request.js';
 import { hasCapability } from '../permissions.js';
 import { updateQuery } from '../router.js';
 import { badge } from '../status.js';
-import { countPartitions, pluralize, duration, number, oneLine, isTerminal, rowText, parseRanges } from '../format.js';
+import { countPartitions, filesText, pluralize, duration, number, oneLine, isTerminal, rowText, parseRanges } from '../format.js';
 import { partitionGrid } from './partition_grid.js';
 import { openDetails, reason } from './partition_details.js';
 import { retryButton } from './run_actions.js';
@@ -73,7 +73,7 @@ export async function view(context) {
     if (index === latest.index && isTerminal(run.status)) return 500;
     const pinned = rows.length > 0 && list.inUse(); // rows do not move under the mouse
     const selection = pinned ? { partitions: rows.map((p) => p.index).join(',') } : { state, partitions: select, filter: repeated && repeatedFilter, next_token: pager.token };
-    const reply = await read(runPath(run, 'partitions'), { ...selection, per_page: perPage }, pollSignal);
+    const reply = await read(runPath(run, 'partitions'), { ...selection, files: true, per_page: perPage }, pollSignal);
     await loadNodeNames(reply.data);
     pollSignal.throwIfAborted();
     rows = reply.data;
@@ -87,7 +87,7 @@ export async function view(context) {
   /** @param {Partition} p */
   function row(p) {
     return h('tr', { 'data-key': p.index },
-      h('td', {}, h('button', { class: 'open', onclick: () => openDetails(latest, p.index, signal) }, p.index), p.row && h('span', { class: 'quiet' }, ' ' + rowText(latest.run, p.row))),
+      h('td', {}, h('button', { class: 'open', onclick: () => openDetails(latest, p.index, signal) }, p.index), h('span', { class: 'quiet' }, p.file ? ' ' + filesText(p.file) : p.row && ' ' + rowText(latest.run, p.row))),
       h('td', {}, badge(p.state), reason(p) && h('span', { class: 'why' }, reason(p))),
       h('td', { class: 'nowrap' }, p.started && p.ended ? duration(Date.parse(p.ended) - Date.parse(p.started)) : '–'),
       h('td', { title: p.node }, p.node ? oneLine(nodeNames.get(p.node) ?? p.node) : '–'), h('td', { 'data-label': 'attempt' }, p.attempt));

@@ -4,7 +4,7 @@ import { poll } from '../poll.js';
 import { layOut } from '../graph.js';
 import { Pager, searchField } from '../list.js';
 import { read } from '../request.js';
-import { badge, standingLink } from '../status.js';
+import { badge, namespaceTag, standingLink } from '../status.js';
 import { pluralize, relativeTime } from '../format.js';
 import { obstacle, outcome, starts } from './standing.js';
 
@@ -24,7 +24,8 @@ export function view(context) {
 
   function draw() {
     const upstream = new Map([...jobs].map(([id, x]) => [id, (x.reads ?? []).map((name) => x.namespace + '/' + name).filter((f) => f !== id && jobs.has(f))]));
-    const parts = layOut(upstream).filter((part) => [...part.keys()].some((id) => jobs.get(id)?.name.includes(search.value.trim()))).sort((a, b) => b.size - a.size);
+    const words = search.value.toLowerCase().split(/[\s*]+/);
+    const parts = layOut(upstream).filter((part) => [...part.keys()].some((id) => words.every((word) => jobs.get(id)?.name.toLowerCase().includes(word)))).sort((a, b) => b.size - a.size);
     const from = Number(pager.token) || 0;
     show(graphs, parts.slice(from, from + perPage).map((part) => graph(part, upstream, jobs)),
       !jobs.size && h('p', { class: 'quiet' }, 'The cluster keeps no jobs. A jobspec with a periodic or trigger block makes one.'));
@@ -66,8 +67,8 @@ function arrow(from, to) {
 /** @param {Standing} x @param {{ x: number, y: number }} position */
 function card(x, position) {
   const reads = x.inputs?.length && 'reads ' + x.inputs.map((i) => i.source).join(', ');
-  return h('div', { class: 'card ' + (x.blocked ? 'blocked' : x.run?.status ?? ''), 'data-key': x.name, style: { left: position.x + 'px', top: position.y + 'px', width: width + 'px', height: height + 'px' } },
-    h('b', { title: x.name }, standingLink(x)),
+  return h('div', { class: 'card ' + (x.blocked ? 'blocked' : x.need_repair ? 'failed' : x.run?.status ?? ''), 'data-key': x.name, style: { left: position.x + 'px', top: position.y + 'px', width: width + 'px', height: height + 'px' } },
+    h('b', { title: x.name }, standingLink(x), namespaceTag(x)),
     h('div', {}, outcome(x), x.paused && badge('paused')),
     [starts(x), x.next && 'next ' + relativeTime(x.next), reads].map((text) => text ? h('small', { class: 'quiet', title: text }, text) : null), obstacle(x));
 }

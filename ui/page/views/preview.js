@@ -41,7 +41,7 @@ export function openPreview(run, files, index, path, view) {
     [index, current] = [i, new AbortController()];
     const file = files[i], signal = AbortSignal.any([panel.signal, current.signal]);
     const content = h('div', {}, h('p', { class: 'quiet' }, 'Loading…')), origin = h('div'), problem = h('div');
-    const request = () => send('GET', runPath(run, 'merged'), { query: { path: { escaped: path(file) } }, signal });
+    const request = (options = {}) => send('GET', runPath(run, 'merged'), { query: { path: { escaped: path(file) } }, ...options });
     updateQuery({ file: file.escaped });
     show(/** @type {Element} */ (panel.dialog.querySelector('h2')), oneLine(file.name));
     show(position, `${i + 1} of ${files.length}`);
@@ -49,7 +49,7 @@ export function openPreview(run, files, index, path, view) {
       : h('span', { class: 'quiet' }, `Files over ${size(maxDownloadBytes)} need the command.`), copyButton(() => command('job results', ['-o', 'result', run.id])));
     body.replaceChildren(problem, content, origin);
     if (!panel.dialog.contains(document.activeElement)) panel.dialog.querySelector('button')?.focus();
-    request().then((response) => renderContent(file, response, signal)).catch(problemText).then((elements) => content.replaceChildren(h('div', {}, elements)));
+    request({ signal }).then((response) => renderContent(file, response, signal)).catch(problemText).then((elements) => content.replaceChildren(h('div', {}, elements)));
     renderOrigin(run, path(file), signal).catch(problemText).then((elements) => show(origin, elements));
   }
   select(index);
@@ -58,11 +58,12 @@ export function openPreview(run, files, index, path, view) {
 /** @param {import('../types').Entry} file @param {Response} response @param {AbortSignal} signal */
 async function renderContent({ name, size: bytes }, response, signal) {
   if (isPicture(name) && bytes <= maxImageBytes) {
-    return h('img', { src: await pictureURL(name, await response.blob(), signal), alt: name, class: 'picture' });
+    return h('img', { src: await pictureURL(name, await response.blob(), signal), alt: name, class: 'picture',
+      onerror: (/** @type {{ target: Element }} */ { target }) => target.replaceWith(h('p', {}, 'This picture is damaged, or the browser does not know its format.')) });
   }
   const text = decode(new Uint8Array(await (await firstBytes(response, maxTextBytes)).arrayBuffer())).replace(/\r\n?/g, '\n');
   if (text.includes('\0')) return h('p', {}, 'This file is not text.');
-  if (/\.[ct]sv$/i.test(name)) return renderTable(text, bytes > maxTextBytes);
+  if (/\.[ct]sv$/i.test(name)) return renderTable(text, /tsv$/i.test(name) ? ['\t'] : [',', '\t', ';'], bytes > maxTextBytes);
   return [h('pre', { class: 'log', tabindex: 0 }, text), bytes > maxTextBytes && h('p', { class: 'quiet' }, `The first ${size(maxTextBytes)}.`)];
 }
 
@@ -111,9 +112,9 @@ async function renderOrigin(run, escaped, signal) {
   return elements;
 }
 
-/** @param {string} text @param {boolean} truncated The file is longer. */
-function renderTable(text, truncated) {
-  const [all] = [',', '\t', ';'].map((comma) => parseTable(text, comma)).sort((a, b) => (b[0]?.length ?? 0) - (a[0]?.length ?? 0));
+/** @param {string} text @param {string[]} separators Those that it may have. @param {boolean} truncated The file is longer. */
+function renderTable(text, separators, truncated) {
+  const [all] = separators.map((comma) => parseTable(text, comma)).sort((a, b) => (b[0]?.length ?? 0) - (a[0]?.length ?? 0));
   if (truncated && all.length > 1) all.pop(); // it may be incomplete
   const [heading = [], ...rows] = all.map((r) => r.slice(0, maxColumns));
   return [sheet(heading, rows, maxRows), h('p', { class: 'quiet' }, rows.length > maxRows && `The first ${maxRows} of ${pluralize(rows.length, 'row')}. `,

@@ -10,6 +10,7 @@ import { read, runPath, send } from '../request.js';
 import { link } from '../router.js';
 import { panel } from '../status.js';
 import { pluralize, oneLine, isTerminal, size } from '../format.js';
+import { isPartial, partialFiles } from './partial_results.js';
 import { isPicture, openPreview } from './preview.js';
 import { head } from './run_head.js';
 import { sweepTable } from './sweep.js';
@@ -36,7 +37,7 @@ export async function view(context) {
   const search = searchField(context, 'Search this folder', 'Beginning of a name', () => pager.reset());
   const gallery = h('div'), downloadProblem = h('div');
   const archive = downloadButton(() => `${[latest.run.id, ...parts.slice(-1).map(unescapeName)].join('-')}.zip`,
-    () => send('GET', runPath(latest.run, 'archive'), { query: { path: { escaped: parts.join('/') } }, signal }), (error) => show(downloadProblem, problemText(error)), 'Download as ZIP');
+    () => send('GET', runPath(latest.run, 'archive'), { query: { path: { escaped: parts.join('/') } } }), (error) => show(downloadProblem, problemText(error)), 'Download as ZIP');
   archive.hidden = true;
   if (!parts.length && hasCapability('read-outputs')) root.append(sweepTable(latest, signal));
   const { typed } = latest.run;
@@ -46,7 +47,7 @@ export async function view(context) {
     return;
   }
   root.append(panel('Files', h('p', { class: 'pre' }, link(basePath, 'result'), parts.map((p, i) => [' / ', link(basePath, unescapeName(p), '', { folder: parts.slice(0, i + 1).join('/') })])),
-    h('div', { class: 'tools' }, search, archive, copyButton(() => command('job results', ['-o', 'result', latest.run.id]))), downloadProblem, problem, list.element, gallery, pager.element));
+    h('div', { class: 'tools' }, search, archive, copyButton(() => command('job results', [isPartial(latest.run) && '-partial', '-o', 'result', latest.run.id]))), downloadProblem, problem, list.element, gallery, pager.element));
   /** The files of the page, in the order in which it shows them. @type {Entry[]} */
   let files = [];
   let pictureReads = new AbortController();
@@ -55,7 +56,13 @@ export async function view(context) {
 
   const reload = poll(signal, problem, async (pollSignal) => {
     const { run } = latest;
-    if (!run.result_sha) {
+    if (isPartial(run)) {
+      if (shown !== run.ended) {
+        const { rows, next } = await partialFiles(run, pager.token, (error) => show(downloadProblem, problemText(error)), pollSignal);
+        list.fill(rows, 'These partitions have written no files.');
+        pager.update(next, `The unmerged outputs of ${pluralize(run.partitions.succeeded + run.partitions.reused, 'finished partition')}`);
+      }
+    } else if (!run.result_sha) {
       list.fill([], isTerminal(run.status) ? 'This run has no merged files. "Logs" shows the text that it printed.' : 'The result appears here when the run has ended.');
       pager.update('', '');
       [list.element.hidden, archive.hidden] = [false, true];
@@ -82,7 +89,8 @@ export async function view(context) {
       files.filter((e) => e.escaped === linked).forEach(open);
       linked = null;
     }
-    shown = run.result_sha ?? '';
+    shown = run.result_sha ?? run.ended ?? '';
+    search.hidden = !run.result_sha;
     return 500;
   });
 

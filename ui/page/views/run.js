@@ -14,6 +14,7 @@ import { needsCommand, rerunHint } from './run_actions.js';
 import { failures } from './run_failures.js';
 import { head } from './run_head.js';
 import { elapsed } from './run_row.js';
+import { sampleGrid } from './samples.js';
 import { hasAllAttempts, pollTimeline, stragglers, workMs } from './timeline.js';
 
 /** @typedef {import('../types').Summary} Summary */
@@ -66,6 +67,7 @@ export async function view(context) {
   root.append(notes, failed.element, timelineProblem, details, jobProblem);
   const latest = await summary;
   if (query.get('only')) return;
+  timelineProblem.before(sampleGrid(context, latest));
   pollTimeline(signal, timelineProblem, latest, { exact: 1 }, (data) => {
     timeline = data;
     draw(latest.run);
@@ -94,7 +96,7 @@ function speed(run, t, partitionLink) {
   return [
     figures([attempts > 0 ? ['Sum of all attempts', duration(run.totals?.duration_ms ?? 0)] : complete ? ['At work', t?.start ? duration(workMs(t)) : '–']
       : [run.generation > 1 ? 'Took, with the wait for a retry' : 'Took', run.started ? duration(elapsed(run)) : ''],
-      ['Median partition', t?.slow_ms ? duration(t.slow_ms / 3) : active ? '–' : ''],
+      ['Median partition', t?.median_ms ? duration(t.median_ms) : active ? '–' : ''],
       active ? ['Ends in', low === high ? low || '–' : `${low} to ${high}`] : ['Nodes', complete && t?.start ? number(t.lanes.length) + (t.others ? '+' : '') : '']]),
     facts([
       ['Waited to start', duration((firstStart ? Date.parse(firstStart) : Date.now()) - Date.parse(run.submitted))],

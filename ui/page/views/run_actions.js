@@ -2,11 +2,13 @@
 import { actionButton } from '../action.js';
 import { states, unpack } from '../cells.js';
 import { command } from '../command.js';
-import { runPath, send } from '../request.js';
+import { h } from '../element.js';
+import { pauseLock, requireCapability } from '../permissions.js';
+import { read, runPath, send } from '../request.js';
 import { navigate, href } from '../router.js';
 import { countPartitions, pluralize, isTerminal, parseRanges } from '../format.js';
 
-/** @typedef {import('../types').RunStub} RunStub */
+/** @typedef {import('../types').Summary} RunStub */
 /** @typedef {import('../action.js').Action} Action */
 
 /** Whether an `agent run` collects the outputs of a run. After -detach, the cluster finishes it alone. @param {RunStub} run */
@@ -17,9 +19,15 @@ export function rerunHint({ partitions }) { return `To retry, run the command ag
 
 /** @param {RunStub} run */
 export function runActions(run) {
-  const retry = retryButton(run.partitions.failed ? 'Retry failed' : 'Retry cancelled', run, '', { id: 'retry' });
-  if (isTerminal(run.status)) return [retry, actionButton('Delete', 'submit-jobs', () => remove(run))];
+  const retry = retryButton(run.partitions.failed || !run.partitions.cancelled ? 'Retry failed' : 'Retry cancelled', run, '', { id: 'retry' });
+  if (isTerminal(run.status)) return [retry, againButton(run), actionButton('Delete', 'submit-jobs', () => remove(run))];
   return [retry, actionButton(run.held ? 'Resume' : 'Pause', 'submit-jobs', () => pause(run), { 'data-key': 'pause' }), actionButton('Stop', 'submit-jobs', () => stop(run))];
+}
+
+/** A retry reads the same data. A new run reads them as they are now. @param {RunStub} run */
+function againButton({ id, name, started_by: standing, typed }) {
+  const address = standing ? href('/standing/' + encodeURIComponent(name)) : href('/new', { from: id });
+  return !typed && h('button', { 'data-key': 'again', onclick: () => navigate(address), ...requireCapability('submit-jobs') }, 'Run again…');
 }
 
 /**
@@ -29,14 +37,15 @@ export function runActions(run) {
  */
 export function retryButton(text, run, ranges, attributes) {
   const all = run.partitions.failed + run.partitions.cancelled;
-  return all > 0 && run.status !== 'merging' && run.status !== 'reducing' && actionButton(text, 'submit-jobs', async () => {
-    const partitions = ranges && await retriable(run, ranges), count = pluralize(ranges ? countPartitions(partitions) : all, 'partition');
+  return (all > 0 || !ranges && run.reduce?.state === 'failed') && run.status !== 'merging' && run.status !== 'reducing' && actionButton(text, 'submit-jobs', async () => {
+    const partitions = ranges && await retriable(run, ranges), count = all ? pluralize(ranges ? countPartitions(partitions) : all, 'partition') : 'The reduce';
     if (ranges && !partitions) throw new Error('None of these partitions has failed or was cancelled.');
     return {
-      title: 'Retry', verb: 'Retry', done: 'Retrying ' + count,
+      title: 'Retry', verb: 'Retry', done: 'Retrying ' + count.toLowerCase(),
       impact: `${count} of ${run.id} will run again. Only failed and cancelled ones do; all outputs stay.`,
       command: () => command('job retry', [...partitions ? ['-partition', partitions] : ['-failed'], run.id]),
-      run: () => send('POST', runPath(run, 'retry'), { body: partitions ? { partitions } : { failed: true } }),
+      run: async (isRepeat) => isRepeat && (await read(runPath(run, 'summary'))).data.generation > run.generation
+        || send('POST', runPath(run, 'retry'), { body: partitions ? { partitions } : { failed: true } }),
     };
   }, { ...attributes, ...needsCommand(run) && { disabled: true, title: rerunHint(run) } });
 }
@@ -62,7 +71,7 @@ function pause(run) {
   const [verb, name] = run.held ? ['Resume', 'release'] : ['Pause', 'hold'];
   return {
     title: verb + ' the run', verb, done: `${verb}d ${run.id}`,
-    impact: pluralize(run.partitions.pending, 'waiting partition') + (run.held ? ' may start again.' : ' will not start. Running ones go on.'),
+    impact: pluralize(run.partitions.pending, 'waiting partition') + (run.held ? ' may start again.' : ' will not start. Running ones go on.' + pauseLock()),
     command: () => command('job ' + name, [run.id]), run: () => send('POST', runPath(run, name), { body: {} }),
   };
 }
@@ -73,7 +82,11 @@ function stop(run) {
   return {
     title: 'Stop the run', verb: 'Stop', danger: true, done: 'Stopped ' + run.id,
     impact: `${pluralize(pending + assigned + running, 'unfinished partition')} will be cancelled. Outputs of finished ones stay.`,
-    command: () => command('job stop', [run.id]), run: () => send('POST', runPath(run, 'stop'), { body: {} }),
+    command: () => command('job stop', [run.id]),
+    run: async () => {
+      const { status } = await (await send('POST', runPath(run, 'stop'), { body: {} })).json();
+      return status !== 'cancelled' && (isTerminal(status) ? `${run.id} has already ${status}` : `${run.id} only has to publish its result, and goes on`);
+    },
   };
 }
 
@@ -83,6 +96,6 @@ function remove(run) {
     title: 'Delete the run', verb: 'Delete', danger: true, done: 'Deleted ' + run.id,
     impact: `${run.id} will be deleted, with the logs and outputs of its ${pluralize(run.partitions.total, 'partition')}. Published results stay.`,
     command: () => command('job delete', [run.id]),
-    run: () => send('DELETE', runPath(run)).then(() => navigate(href('/'))),
+    run: () => send('DELETE', runPath(run)).catch((error) => { if (error.status !== 404) throw error; }).then(() => navigate(href('/'))),
   };
 }

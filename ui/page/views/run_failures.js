@@ -5,6 +5,7 @@ import { read, runPath } from '../request.js';
 import { partitionsLink } from '../status.js';
 import { countPartitions, filesText, isTerminal, pluralize, number, parseRanges, rowText, terminalLines } from '../format.js';
 import { openLog } from './log.js';
+import { reason } from './partition_details.js';
 import { retryButton } from './run_actions.js';
 
 /** @typedef {import('../types').Summary} Summary */
@@ -34,7 +35,7 @@ export function failures(signal) {
     const { failed } = run.partitions, others = groups.reduce((sum, g) => sum + g.count, -failed);
     show(element, groups.length > 0 && h('h2', {}, failed ? 'Failures' : 'Failed attempts'),
       failed > 0 && others > 0 && h('p', { class: 'quiet' }, `${pluralize(failed, 'partition')} with no attempt left, and ${number(others)} with a failed attempt that ${isTerminal(run.status) ? 'was not the last' : 'is being retried'}.`),
-      groups.map((g) => card(run, g, items(run, g, rows), signal)));
+      groups.map((g) => card(run, g, items(run, g, rows), signal)), run.reduce?.state === 'failed' && reduceCard(run, run.reduce, signal));
     for (const stderr of element.querySelectorAll('pre')) if (!known.has(stderr)) stderr.scrollTop = stderr.scrollHeight;
   }
   return { element, update };
@@ -71,4 +72,11 @@ function card(run, g, named, signal) {
     listed > 0 && h('p', { class: 'actions' }, retryButton(g.count === 1 ? 'Retry it' : 'Retry these', run, g.partitions, { class: 'main' }),
       h('button', { onclick: () => openLog(run, example, true, signal), ...requireCapability('read-outputs') }, `Log of partition ${example}`),
       g.count > 1 && partitionsLink(run, 'Show them', { select: g.partitions })));
+}
+
+/** @param {Summary} run @param {import('../types').Partition} reduce @param {AbortSignal} signal */
+function reduceCard(run, reduce, signal) {
+  return h('article', { class: 'failure', 'data-key': 'reduce' }, h('h2', {}, 'The reduce has failed'), h('p', { class: 'quiet' }, reason(reduce)),
+    h('p', { class: 'actions' }, retryButton('Retry it', run, '', { class: 'main' }),
+      h('button', { onclick: () => openLog(run, reduce.index, true, signal), ...requireCapability('read-outputs') }, 'Log of the reduce')));
 }

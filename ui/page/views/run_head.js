@@ -4,7 +4,7 @@ import { poll } from '../poll.js';
 import { onKeys } from '../keys.js';
 import { read, runPath } from '../request.js';
 import { requireCapability } from '../permissions.js';
-import { navigate, href } from '../router.js';
+import { currentURL, navigate, href } from '../router.js';
 import { paramsTag, progress } from '../status.js';
 import { isTerminal } from '../format.js';
 import { openFirstLog, openLog } from './log.js';
@@ -46,7 +46,11 @@ export function head({ root, params, query, signal }, activeTab, onSummary) {
   let latest;
   return new Promise((resolve) => poll(signal, problem, async (pollSignal) => {
     // A job's name means its latest run. The view stays with that one.
-    const { data, index } = await read(runPath(latest?.run ?? { id: params.run }, 'summary'), {}, pollSignal);
+    const { data, index } = await read(runPath(latest?.run ?? { id: params.run }, 'summary'), {}, pollSignal).catch(async (error) => {
+      const isReplaced = latest && error.status === 404 && await read(runPath({ id: params.run }, 'summary'), {}, pollSignal);
+      if (isReplaced) navigate(currentURL());
+      throw error;
+    });
     const run = /** @type {Summary} */ (data);
     run.job = latest ? latest.run.job : (await read(runPath(run), {}, pollSignal)).data.job;
     run.typed = parseTyped(run.job);

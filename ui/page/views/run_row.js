@@ -1,5 +1,6 @@
 // A run as a row of a table.
 import { h } from '../element.js';
+import { read } from '../request.js';
 import { badge, namespaceTag, paramsTag, progress, runLink, time } from '../status.js';
 import { duration, isTerminal } from '../format.js';
 
@@ -22,4 +23,14 @@ export function runRow(r) {
     h('td', { class: 'broad' }, progress(r.partitions)), h('td', {}, time(r.submitted)),
     h('td', { class: 'nowrap', 'data-label': r.started && 'took' }, r.started && [duration(elapsed(r)), r.generation > 1 && h('small', { class: 'quiet', title: 'Includes the wait for the retry.' }, ' (retried)')]),
     h('td', { class: 'nowrap', 'data-label': r.totals?.attempts ? 'CPU' : null }, Boolean(r.totals?.attempts) && duration(r.totals?.cpu_ms ?? 0)));
+}
+
+/**
+ * Returns the present state of the runs that are shown, in their order, even of those that have left the page.
+ * @param {(RunStub & { deleted?: boolean })[]} shown @param {RunStub[]} page @param {AbortSignal} signal @param {import('../request.js').Query} [query]
+ */
+export async function updateRuns(shown, page, signal, query) {
+  const ids = shown.filter((r) => !r.deleted && !page.some((p) => p.id === r.id)).map((r) => r.id).join(',');
+  const current = page.concat(ids ? (await read('/jobs', { ids, ...query }, signal)).data : []);
+  return shown.map((r) => current.find((p) => p.id === r.id) ?? { ...r, deleted: true });
 }

@@ -4,13 +4,15 @@ import { poll } from '../poll.js';
 import { read } from '../request.js';
 import { runLink, standingLink } from '../status.js';
 import { pluralize } from '../format.js';
+import { offerRepair } from './slice_actions.js';
 
 /** @typedef {import('../types').Standing} Standing */
 /** @typedef {import('../types').Slice} Slice */
 
 const maxJobs = 12, maxColumns = 400, maxListed = 20, dayMs = 86_400_000;
 /** @type {Record<string, string>} */
-const marks = { done: '✓', failed: '✕', blocked: '!', cancelled: '✕', running: '▸', waiting: '…', skipped: '–', missing: '', unscheduled: '' };
+const marks = { done: '✓', failed: '✕', blocked: '!', cancelled: '⊘', running: '▸', waiting: '…', skipped: '–', missing: '?', unscheduled: '' };
+const brokenStates = ['failed', 'blocked', 'cancelled'];
 
 /** @param {Record<string, string>} params */
 function label(params) { return Object.keys(params).sort().map((name) => `${name}=${params[name]}`).join(' '); }
@@ -51,21 +53,22 @@ function expectation({ slices = [], scheduled_dates: dates }) {
   return (/** @type {Record<string, string>} */ params) => ownNames.has(names(params)) && (!dates || Object.values(params).some((value) => ownDates.has(value)));
 }
 
-/** @param {Standing} job @param {string} values @param {Slice | undefined} slice @param {boolean} isExpected */
-function cell(job, values, slice, isExpected) {
-  const state = slice?.state ?? (isExpected ? 'missing' : 'unscheduled'), text = `${job.name} ${values} ${state}`;
+/** @param {Standing} job @param {Record<string, string>} params @param {Slice | undefined} slice @param {boolean} isExpected */
+function cell(job, params, slice, isExpected) {
+  const state = slice?.state ?? (isExpected ? 'missing' : 'unscheduled'), text = `${job.name} ${label(params)} ${state}`;
   return h('td', { class: state, 'aria-label': text, title: [text, slice?.reason, slice?.outdated && 'outdated'].filter(Boolean).join(': ') },
-    slice?.run ? runLink({ id: slice.run, namespace: job.namespace }, marks[state]) : marks[state]);
+    state === 'missing' || brokenStates.includes(state) ? h('button', { onclick: () => offerRepair(job, params, text, slice) }, marks[state])
+      : slice?.run ? runLink({ id: slice.run, namespace: job.namespace }, marks[state]) : marks[state]);
 }
 
 /** @param {Standing[]} jobs */
 function grid(jobs) {
   const all = columns(jobs);
   return h('div', { class: 'slices', tabindex: 0, role: 'group', 'aria-label': 'Grid of slices' }, h('table', {},
-    h('thead', {}, h('tr', {}, h('td', {}), all.map(([values, params]) => h('th', { scope: 'col', title: values }, h('span', {}, Object.values(params).join(' ')))))),
+    h('thead', {}, h('tr', {}, h('td', {}), all.map(([values, params]) => h('th', { scope: 'col', title: values }, h('span', {}, Object.values(params).map((v) => v === v.trim() ? v : JSON.stringify(v)).join(' ')))))),
     h('tbody', {}, jobs.map((job) => {
       const byValues = new Map(job.slices?.map((s) => [label(s.params), s])), isExpected = expectation(job);
-      return h('tr', {}, h('th', { scope: 'row' }, standingLink(job)), all.map(([values, params]) => cell(job, values, byValues.get(values), isExpected(params))));
+      return h('tr', {}, h('th', { scope: 'row' }, standingLink(job)), all.map(([values, params]) => cell(job, params, byValues.get(values), isExpected(params))));
     }))));
 }
 
@@ -75,9 +78,12 @@ export function sliceGrid(name, signal) {
   const section = h('section', { class: 'panel', 'aria-label': 'Slices', hidden: true }, h('h2', {}, 'Slices'), problem, content);
   poll(signal, problem, async (pollSignal) => {
     const jobs = await readPipeline(name, pollSignal), own = jobs.find((job) => job.name === name);
-    const broken = own?.slices?.filter((s) => ['failed', 'blocked', 'cancelled'].includes(s.state)).toReversed() ?? [];
+    const broken = own?.slices?.filter((s) => brokenStates.includes(s.state)).toReversed() ?? [];
+    const known = new Set(own?.slices?.map((s) => label(s.params))), isExpected = own && expectation(own);
+    const missing = columns(jobs).filter(([values, params]) => !known.has(values) && isExpected?.(params)).length;
     section.hidden = !own;
-    show(content, own && [h('p', { class: 'quiet' }, `${pluralize(own.slices?.length ?? 0, 'slice')}, ${own.not_done ?? 0} not done`), grid(jobs),
+    show(content, own && [h('p', { class: 'quiet' }, `${pluralize((own.slices?.length ?? 0) + missing, 'slice')}, ${(own.not_done ?? 0) + missing} not done`), grid(jobs),
+      h('p', { class: 'scale quiet' }, Object.entries(marks).map(([state, mark]) => mark && h('span', {}, `${mark} ${state}`))),
       h('ul', {}, broken.slice(0, maxListed).map((s) => h('li', {}, `${label(s.params)} ${s.state}`, s.reason && ': ' + s.reason)))]);
     return 3000;
   });

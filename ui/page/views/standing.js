@@ -5,7 +5,8 @@ import { cronWords } from '../cron.js';
 import { h } from '../element.js';
 import { poll } from '../poll.js';
 import { Pager, table } from '../list.js';
-import { read, send } from '../request.js';
+import { pauseLock } from '../permissions.js';
+import { newRunID, read, send } from '../request.js';
 import { badge, namespaceTag, paramsTag, runLink, standingLink, time } from '../status.js';
 import { pluralize, number } from '../format.js';
 
@@ -67,12 +68,12 @@ async function start({ name, namespace }) {
   /** @type {{ name: string, default?: string, from?: string, description?: string }[]} */
   const parameters = (await read(path, { namespace })).data.job.parameters ?? [];
   const inputs = parameters.map((p) => h('input', { name: p.name, placeholder: p.from ? 'from input ' + p.from : p.default, required: p.default === undefined && !p.from }));
-  const params = () => inputs.filter((i) => i.value).map((i) => [i.name, i.value]);
+  const params = () => inputs.map((i) => [i.name, i.value.trim()]).filter(([, value]) => value), id = newRunID(name);
   return {
     title: `Start ${name}`, verb: 'Start', done: 'Started ' + name, impact: 'This starts one run now. The schedule stays as it is.',
     fields: parameters.map((p, i) => h('label', {}, p.name, p.description && h('span', { class: 'quiet' }, p.description), inputs[i])),
-    command: () => command('standing start', [...params().flatMap((pair) => ['-param', pair.join('=')]), name], namespace),
-    run: () => send('POST', path + '/start', { query: { namespace }, body: { params: Object.fromEntries(params()) } }),
+    command: () => command('standing start', ['-id', id, ...params().flatMap((pair) => ['-param', pair.join('=')]), name], namespace),
+    run: () => send('POST', path + '/start', { query: { namespace }, body: { id, params: params().length ? Object.fromEntries(params()) : undefined } }),
   };
 }
 
@@ -80,7 +81,7 @@ async function start({ name, namespace }) {
 function pause({ name, namespace, paused }) {
   const verb = paused ? 'Resume' : 'Pause';
   return {
-    title: `${verb} ${name}`, verb, done: `${verb}d ${name}`, impact: paused ? 'The job starts by itself again.' : 'The job no longer starts by itself. Its runs go on.',
+    title: `${verb} ${name}`, verb, done: `${verb}d ${name}`, impact: paused ? 'The job starts by itself again.' : 'The job no longer starts by itself. Its runs go on.' + pauseLock(),
     command: () => command('standing ' + verb.toLowerCase(), [name], namespace),
     run: () => send('PATCH', '/standing/' + encodeURIComponent(name), { query: { namespace }, body: { paused: !paused } }),
   };

@@ -8,7 +8,7 @@ import { setting } from '../session.js';
 import { badge, facts, panel, standingLink, time } from '../status.js';
 import { duration, fullTime, pluralize } from '../format.js';
 import { jobFacts } from './job_facts.js';
-import { elapsed, runColumns, runRow } from './run_row.js';
+import { elapsed, runColumns, runRow, updateRuns } from './run_row.js';
 import { outcome, standingActions, starts } from './standing.js';
 import { sliceGrid } from './slices.js';
 
@@ -23,7 +23,7 @@ export function view({ root, params: { name }, query, signal }) {
   const history = table('Runs', runColumns), pager = new Pager(query, 'page', () => reload());
   document.title = name + ' · Sheaf';
   root.append(h('div', { class: 'head' }, h('h1', {}, name), actions), problem, top, sliceGrid(name, signal), panel('History', chart, history.element, pager.element), bottom);
-  let shownPage = '';
+  let shownPage = '', rows = /** @type {import('../types').RunStub[]} */ ([]);
   const reload = poll(signal, problem, async (pollSignal) => {
     const [standing, page, totals] = await Promise.all([read('/standing/' + encodeURIComponent(name), {}, pollSignal),
       read('/jobs', { name, newest: true, per_page: perPage, next_token: pager.token }, pollSignal), read('/jobs/totals', { name }, pollSignal)]);
@@ -34,12 +34,12 @@ export function view({ root, params: { name }, query, signal }) {
       ['Inputs checked', x.watch?.looked && time(x.watch.looked)],
       ['Reads the result of', jobLinks(x.reads)], ['Its results start', jobLinks(x.followers)]])));
     show(bottom, x.skipped && panel('Skipped starts', h('ul', {}, x.skipped.toReversed().map((s) => h('li', {}, time(s.due), ': ', s.reason)))), x.job && panel('Job', jobFacts(x.job)));
-    if (history.inUse() && shownPage === pager.token) return undefined; // rows do not move under the mouse
+    rows = rows.length && history.inUse() && shownPage === pager.token ? await updateRuns(rows, runs, pollSignal) : runs; // none moves under the mouse
     shownPage = pager.token;
     show(chart, runs.length > 1 && columnChart({
       label: 'Duration of each run', format: duration, columns: runs.toReversed().map((r) => ({ value: elapsed(r), title: `${r.id}, ${r.status}`, kind: r.status })),
     }, time(runs.at(-1)?.submitted), time(runs[0].submitted)));
-    history.fill(runs.map(runRow), 'It has no runs.');
+    history.fill(rows.map(runRow), 'It has no runs.');
     pager.update(page.next, `${pluralize(totals.data.total, 'run')}, ${totals.data.status.failed ?? 0} failed`);
     return undefined;
   });

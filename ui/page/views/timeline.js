@@ -53,14 +53,14 @@ export function pollTimeline(signal, problem, latest, query, onTimeline) {
 /** Returns the length of a timeline without its idle periods. @param {Timeline} t */
 export function workMs({ start = '', end = '', idle = [] }) { return idle.reduce((ms, gap) => ms - gap.duration_ms, Date.parse(end) - Date.parse(start)); }
 
-/** Whether a timeline has all attempts of a run. It lacks repeated and stopped ones. @param {import('../types').RunStub} run */
+/** Whether a timeline has all attempts of a run. It lacks repeated and stopped ones. @param {import('../types').Summary} run */
 export function hasAllAttempts(run) { return repeatedAttempts(run) <= 0 && !(run.totals?.stopped_attempts ?? run.partitions.cancelled); }
 
 /** Lists the longest attempts. @param {Timeline} t @param {import('../types').Summary} run @param {number} limit @param {PartitionLink} partitionLink */
 export function stragglers(t, run, limit, partitionLink) {
   const slow = t.lanes.flatMap((l) => (l.tries ?? l.slowest ?? []).filter((x) => isSlow(x, t)).map((x) => ({ ...x, node: l.name })));
   const listed = slow.sort((a, b) => b.duration_ms - a.duration_ms).slice(0, limit);
-  return [h('p', { class: 'quiet' }, `${pluralize(t.slow ?? 0, 'partition')} took over ${duration(t.slow_ms ?? 0)}, three times the median`, listed.length < (t.slow ?? 0) ? '. The longest:' : ':'),
+  return [h('p', { class: 'quiet' }, `${pluralize(t.slow ?? 0, 'partition')} took over ${duration(t.slow_ms ?? 0)}, at least three times the median`, listed.length < (t.slow ?? 0) ? '. The longest:' : ':'),
     h('ul', { class: 'stragglers' }, listed.map((x) => h('li', { 'data-key': x.partition }, partitionLink(run, x.partition),
       `: ${x.running ? 'running for ' : ''}${duration(x.duration_ms)} on ${oneLine(x.node)}`)))];
 }
@@ -99,7 +99,7 @@ function lane(l, t, length, run) {
   const counts = `${number(l.ended)} ended${l.failed ? `, ${number(l.failed)} failed` : ''}${l.now ? `, ${number(l.now)} assigned` : ''}`;
   /** Concurrent attempts are stacked. These are the ends of the rows. @type {number[]} */
   const rows = [];
-  const marks = (l.tries ?? l.slowest ?? []).toSorted((a, b) => a.start_ms - b.start_ms).map((x) => {
+  const marks = (l.tries ?? [...l.slowest?.filter((x) => !x.failed) ?? [], ...l.failures ?? []]).toSorted((a, b) => a.start_ms - b.start_ms).map((x) => {
     const free = rows.findIndex((until) => until <= x.start_ms), row = free < 0 ? rows.length : free, state = x.running ? 'running' : x.failed ? 'failed' : 'succeeded';
     const width = Math.max(x.duration_ms, length / (x.failed ? 100 : 400));
     rows[row] = x.start_ms + (x.failed ? width : x.duration_ms); // the next attempt must not cover a quick failure

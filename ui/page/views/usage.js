@@ -6,6 +6,7 @@ import { table } from '../list.js';
 import { poll } from '../poll.js';
 import { read } from '../request.js';
 import { link, updateQuery } from '../router.js';
+import { setting } from '../session.js';
 import { figures, panel } from '../status.js';
 import { amount, duration, hours, number, parseBytes, reserved, size } from '../format.js';
 
@@ -20,23 +21,25 @@ const sumColumns = ['Runs', 'CPU time', 'Core-hours', 'GiB-hours', 'Device-hours
 /** @param {import('../types').ViewContext} context */
 export function view({ root, query, signal }) {
   let days = periods.find((n) => n + 'd' === query.get('since')) ?? 30;
+  const namespace = setting('namespace') || 'default';
   const choice = h('span', { class: 'choice', role: 'group', 'aria-label': 'Period' }), total = h('div'), problem = h('div'), quotaProblem = h('div'), more = h('p', { class: 'quiet' });
   const quotas = table('Use and quota', ['Namespace', 'Cores', 'Memory', 'Devices', 'Stored']);
   const namespaces = table('Usage by namespace', ['Namespace', ...sumColumns]), submitters = table('Usage by submitter', ['Submitter', ...sumColumns]);
-  root.append(h('div', { class: 'head' }, h('h1', {}, 'Usage'), h('div', { class: 'tools' }, choice, copyButton(() => command('usage', ['-by', 'namespace', '-since', days + 'd'], '')))),
+  root.append(h('div', { class: 'head' }, h('h1', {}, 'Usage'), h('div', { class: 'tools' }, choice, copyButton(() => command('usage', ['-namespace', namespace, '-by', 'namespace', '-since', days + 'd'], '')))),
     problem, total, panel('By namespace', namespaces.element), panel('In use now, and quotas', quotaProblem, quotas.element), panel('By submitter', submitters.element, more));
 
   const reload = poll(signal, problem, async (pollSignal) => {
     show(choice, periods.map((n) => h('button', { 'aria-pressed': String(n === days), onclick: () => { days = n; updateQuery({ since: n + 'd' }); reload(); } }, n === 1 ? 'today' : n + ' days')));
     const [byDay, byNamespace, bySubmitter] = await Promise.all(['day', 'namespace', 'submitter'].map(async (by) =>
-      /** @type {UsageSum[]} */ ((await read('/usage', { by, since: days + 'd', namespace: '*' }, pollSignal)).data).sort((a, b) => b.millicore_ms - a.millicore_ms)));
+      /** @type {UsageSum[]} */ ((await read('/usage', { by, since: days + 'd', namespace }, pollSignal)).data).sort((a, b) => b.millicore_ms - a.millicore_ms)));
     show(total, overview(byDay, days));
     namespaces.fill(byNamespace.map((x) => sumRow(x, jobsLink(x.namespace ?? ''))), 'Nothing ran in this period.');
     submitters.fill(bySubmitter.slice(0, maxSubmitters).map((x) => sumRow(x, x.submitter)), 'Nothing ran in this period.');
     show(more, bySubmitter.length > maxSubmitters && `The largest ${maxSubmitters} of ${number(bySubmitter.length)}.`);
     return slowInterval;
   });
-  poll(signal, quotaProblem, async (pollSignal) => quotas.fill((await read('/quotas', { namespace: '' }, pollSignal)).data.map(quotaRow), 'You may read no namespace.'));
+  poll(signal, quotaProblem, async (pollSignal) => quotas.fill(/** @type {import('../types').Quota[]} */ ((await read('/quotas', { namespace: '' }, pollSignal)).data)
+    .filter((q) => namespace === '*' || q.namespace === namespace).map(quotaRow), 'You may read no namespace.'));
 }
 
 /** @param {string} namespace */
