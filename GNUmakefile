@@ -180,7 +180,7 @@ check: lint-packages generate lint ## format, lint, regenerate, tidy; fail on a 
 	@git diff --exit-code --stat || { echo "make check changed the tree: commit the changes"; exit 1; }
 	@test -z "$$(git status --porcelain)" || { git status --short; echo "the tree is not clean"; exit 1; }
 
-simtest: ## simulate the protocol with 10,000 seeds and eight planted faults, and a year of schedules in all time zones; takes about half an hour
+simtest: ## simulate the protocol with 10,000 seeds and eleven planted faults, and a year of schedules in all time zones; takes about half an hour
 	$(GO) test ./server/simtest -count 1 -timeout 1h -v -run 'TestSeeds$$' -seeds 10000
 	$(GO) test ./server/simtest -count 1 -v -run TestPlantedFaultsAreFound
 	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year

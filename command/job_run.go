@@ -87,6 +87,9 @@ func (j *jobRunCommand) run(c *cobra.Command, args []string) error {
 		applyNamespace(j.env, b, jobs[0])
 	}
 	if j.printOnly {
+		if err := j.ApplyLimit(jobs); err != nil {
+			return err
+		}
 		b.ApplyImage(jobs[0])
 		return b.Print(jobs[0])
 	}

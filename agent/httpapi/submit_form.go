@@ -129,7 +129,8 @@ func (a *API) submitForm(ctx context.Context, in InNamespace, id sheaf.RunID, jo
 		if run.Status.Terminal() || !run.Held {
 			continue
 		}
-		released, err := a.change(context.WithoutCancel(ctx), RunParams{string(run.ID), run.Namespace}, server.RunChange{Paused: new(false)})
+		params := RunParams{string(run.ID), run.Namespace}
+		released, err := a.change(context.WithoutCancel(ctx), params, server.RunChange{Paused: new(false)})
 		if err != nil {
 			return nil, fmt.Errorf("release run %s: %w", run.ID, err)
 		}

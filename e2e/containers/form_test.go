@@ -39,7 +39,8 @@ func TestFormOfCurl(t *testing.T) {
 	}
 	got := newLauncher(t, "containerd").runScript(t, dir, `BUCKET_BLOCK=; `+startCluster+`
 		put() {
-			curl -sS -o ../reply -w '%{http_code}\n' -X ${method:-PUT} -F jobspec=@${spec:-job.hcl} -F var=day=monday "$@" $SHEAF_ADDR/v1/jobs
+			curl -sS -o ../reply -w '%{http_code}\n' -X ${method:-PUT} -F jobspec=@${spec:-job.hcl} -F var=day=monday "$@" \
+  $SHEAF_ADDR/v1/jobs
 		}
 		files=(-F file=@count.py -F 'file=@lib/words.py;filename=lib/words.py' -F file=@plan.csv)
 		head -c 600k /dev/zero > ../large; head -c 20M /dev/zero > ../huge

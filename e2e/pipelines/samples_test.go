@@ -312,7 +312,8 @@ func TestStandingStages(t *testing.T) {
 		a.MustRun("standing", "start", "qc")
 		harness.WaitFor(t, "the last stage has the group "+group, func() bool {
 			out := filepath.Join(t.TempDir(), "out")
-			return a.Run("job", "results", "second", "-o", out).Code == 0 && strings.HasPrefix(harness.ReadFile(t, out, "outputs/o/a"), group)
+			return a.Run("job", "results", "second", "-o", out).Code == 0 &&
+				strings.HasPrefix(harness.ReadFile(t, out, "outputs/o/a"), group)
 		})
 	}
 }

@@ -131,9 +131,13 @@ func (w *stageWorld) check() (haveSucceeded bool) {
 			switch state := r.Partitions.State(p); {
 			case state == table.Waiting && now != nil:
 				w.t.Fatalf("partition %d of %s waits although its input is there", p, r.ID)
-			case !r.Status.Terminal():
+			case state == sheaf.PartitionAssigned && now != nil && !r.Stopping() &&
+				fmt.Sprint(w.read[fmt.Sprint(r.ID, p, r.Row(p).Attempt)]) != fmt.Sprint(now):
+				w.t.Fatalf("partition %d of %s continues with an outdated input", p, r.ID)
+			case !r.Status.Terminal() && (now == nil || r.Stopping()):
 			case isCommitted && fmt.Sprint(w.read[fmt.Sprint(m.Run.ID, m.Partition, m.Row.Attempt)]) != fmt.Sprint(now):
 				w.t.Fatalf("partition %d of %s has not read the present input %v", p, r.ID, now)
+			case !r.Status.Terminal():
 			case !isCommitted && (r.Status == sheaf.RunSucceeded || state == sheaf.PartitionCancelled && now != nil):
 				w.t.Fatalf("partition %d of %s is %s, and the run has %s", p, r.ID, state, r.Status)
 			case hasCandidate && state != sheaf.PartitionReused && r.IsDownstream():

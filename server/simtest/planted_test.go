@@ -20,16 +20,32 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 		{"evictretry", "after an eviction"},
 	} {
 		t.Run(c.fault, func(t *testing.T) {
-			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", "planted", "-count=1",
-				"-run", "^TestSeeds$", "-seeds", "200", ".")
-			cmd.Env = append(cmd.Environ(), "SHEAF_PLANTED_FAULT="+c.fault)
-			out, err := cmd.CombinedOutput()
-			if err == nil {
-				t.Fatalf("got no violation in 200 seeds, want one:\n%s", out)
-			}
-			if data := string(out); !strings.Contains(data, c.finding) || !strings.Contains(data, "-run TestSeeds -seed ") {
+			out := failWith(t, c.fault, "-run", "^TestSeeds$", "-seeds", "200", ".")
+			if !strings.Contains(out, c.finding) || !strings.Contains(out, "-run TestSeeds -seed ") {
 				t.Fatalf("got\n%s\nwant %q and the seed", out, c.finding)
 			}
 		})
 	}
+	for fault, finding := range map[string]string{
+		"anyinput":       "has not read the present input",
+		"keepoutdated":   "continues with an outdated input",
+		"keepcandidates": "keeps an output that it has not reused",
+	} {
+		t.Run(fault, func(t *testing.T) {
+			if out := failWith(t, fault, "-run", "^TestStages$", "../fsm"); !strings.Contains(out, finding) {
+				t.Fatalf("got\n%s\nwant %q", out, finding)
+			}
+		})
+	}
+}
+
+// failWith runs a test that must fail because of a planted fault, and returns its output.
+func failWith(t *testing.T, fault string, args ...string) string {
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", "planted", "-count=1")
+	cmd.Args, cmd.Env = append(cmd.Args, args...), append(cmd.Environ(), "SHEAF_PLANTED_FAULT="+fault)
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		t.Fatalf("got no violation, want one:\n%s", out)
+	}
+	return string(out)
 }

@@ -92,7 +92,8 @@ func firstFiles(job *sheaf.Job, rule *shard.Rule, screen Screen) selector {
 	if s.Limit == 0 || s.Partitions > 0 || s.Stable || s.Records != "" || s.Combine != nil || len(inputs) != 1 || !inputs[0].Upload {
 		return nil
 	}
-	tree, err := source.OpenTree(inputs, source.Config{Files: []source.Root{{Path: LocalPath(inputs[0].Source)}}, LeftOut: screen.ResultDirs})
+	roots := []source.Root{{Path: LocalPath(inputs[0].Source)}}
+	tree, err := source.OpenTree(inputs, source.Config{Files: roots, LeftOut: screen.ResultDirs})
 	if err != nil {
 		return nil
 	}

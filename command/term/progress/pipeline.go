@@ -21,7 +21,8 @@ const maxRunLines = 16
 const stallTime = 5 * time.Second
 
 // WatchAll shows the progress of several runs in one display until all have ended, and returns their last summaries. With quiet, a
-// redirected stderr gets a line only when nothing runs, with the reason, and for the stages of samples that take long. onUpdate gets all summaries after each change.
+// redirected stderr gets a line only when nothing runs, with the reason, and for the stages of samples that take long. onUpdate gets all
+// summaries after each change.
 func WatchAll(ctx context.Context, ui *output.UI, c *api.Client, runs []sheaf.RunStub, quiet bool,
 	onUpdate func([]sheaf.RunSummary)) ([]sheaf.RunSummary, error) {
 	b := &board{ui: ui, quiet: quiet, onUpdate: onUpdate, began: time.Now(), lastActive: time.Now()}
@@ -66,20 +67,27 @@ type board struct {
 // boardRow is the display of one run of a board.
 type boardRow struct {
 	*board
-	index int
-	log   *lineDisplay // nil on a terminal
+	index    int
+	log      *lineDisplay // nil on a terminal
+	advanced time.Time    // when more of its partitions had last succeeded
 }
 
 func (r *boardRow) update(s sheaf.RunSummary) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if s.Partitions.Succeeded > r.runs[r.index].Partitions.Succeeded {
+		r.advanced = time.Now()
+	}
+	if s.Stages != nil && time.Since(r.advanced) < stallTime { // stages wait for each other all the time
+		s.Waiting = nil
+	}
 	r.runs[r.index] = s
 	r.onUpdate(r.runs)
 	if slices.ContainsFunc(r.runs, isActive) {
 		r.lastActive = time.Now()
 	}
 	isStalled := len(s.Waiting) > 0 && time.Since(r.lastActive) > stallTime
-	isLongStage := s.Stages != nil && time.Since(r.began) > stallTime
+	isLongStage := s.Stages != nil && s.Status == sheaf.RunRunning && time.Since(r.began) > stallTime
 	if r.log == nil || r.quiet && !isStalled && !isLongStage {
 		return
 	}

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 // TestSmoke runs every part at a small scale. It checks that the work was done and measured, not how fast: parts fail
 // by themselves if a partition is missing.
 func TestSmoke(t *testing.T) {
-	needs.Require(t, needs.CheckRoot(), needs.CheckPrograms(debianPython, "rsync", "rclone", "sshd", "munged", "node"))
+	needs.Require(t, needs.CheckRoot(), needs.CheckPrograms(debianPython, "rsync", "rclone", "sshd", "munged", "node", "snakemake"))
 	dir := t.TempDir()
 	agent := filepath.Join(dir, "agent")
 	if err := harness.Build(agent, harness.Module); err != nil {

@@ -25,6 +25,8 @@ var slacks = map[string]float64{
 	"rate.peak":           1,
 	"tails":               1,
 
+	"samples.200": 2.8,
+
 	"everyday.version":              2.6,
 	"everyday.validate":             2.4,
 	"everyday.words.3":              2.4,

@@ -13,7 +13,7 @@ const (
 	samplesJobs = `job "one" {
   input "texts" {
     source = "texts"
-    files  = [row.file]
+    files  = ["${row.file}"]
   }
   split { rows = "samples.csv" }
   shell = "cat texts/${row.file} > a/${row.sample}"
