@@ -53,7 +53,7 @@ func jobRun(e *env) *cobra.Command {
 	f := c.Flags()
 	j.Bind(f)
 	j.targets = target.Bind(f, "", targets...)
-	f.BoolVar(&j.local, "local", false, "start a temporary agent for this run")
+	f.BoolVar(&j.local, "local", false, "the same as -on local")
 	f.BoolVar(&j.printOnly, "print", false, "print the jobspec instead of running it")
 	f.BoolVar(&j.Flat, "flat", false, "with -o, "+flatHelp)
 	f.BoolVar(&j.Unordered, "unordered", false, "print the output of each partition when it ends, not in the order of partitions")
