@@ -32,7 +32,7 @@ type SubmitReply struct {
 	Index   uint64        `json:"index"`             // of its log entry
 	Warning string        `json:"warning,omitempty"` // a likely error that does not prevent the run
 	// Runs has the runs of a form with several jobs, each after those that it needs. Run is the last of them.
-	Runs []sheaf.RunStub `json:"runs,omitempty"`
+	Runs *[]sheaf.RunStub `json:"runs,omitempty"`
 }
 
 // ParseRequest contains a jobspec to parse.

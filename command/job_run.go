@@ -87,8 +87,8 @@ func (j *jobRunCommand) run(c *cobra.Command, args []string) error {
 		applyNamespace(j.env, b, jobs[0])
 	}
 	if j.printOnly {
-		if err := j.ApplyLimit(jobs); err != nil {
-			return err
+		if j.Limit != 0 {
+			return exit.Usagef("-limit and -print cannot be combined: a jobspec has no such setting\nadd -limit when you run the jobspec")
 		}
 		b.ApplyImage(jobs[0])
 		return b.Print(jobs[0])

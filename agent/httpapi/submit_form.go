@@ -136,7 +136,7 @@ func (a *API) submitForm(ctx context.Context, in InNamespace, id sheaf.RunID, jo
 		}
 		runs[i] = released.Body
 	}
-	reply.Body.Run, reply.Body.Runs = runs[len(runs)-1], runs
+	reply.Body.Run, reply.Body.Runs = runs[len(runs)-1], &runs
 	return reply, nil
 }
 

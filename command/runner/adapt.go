@@ -16,7 +16,7 @@ import (
 
 // adapt applies the flags, the style and the traits of the target to the jobs.
 func (r *Runner) adapt(jobs []*sheaf.Job) error {
-	if err := r.ApplyLimit(jobs); err != nil {
+	if err := r.applyLimit(jobs); err != nil {
 		return err
 	}
 	namespace := r.selectNamespace(jobs[0])

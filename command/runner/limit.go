@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// ApplyLimit makes the jobs a trial on their first samples. If none has samples, it cuts those that read no other job.
-func (r *Runner) ApplyLimit(jobs []*sheaf.Job) error {
+// applyLimit makes the jobs a trial on their first samples. If none has samples, it cuts those that read no other job.
+func (r *Runner) applyLimit(jobs []*sheaf.Job) error {
 	switch {
 	case r.Limit == 0:
 		return nil
