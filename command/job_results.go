@@ -52,6 +52,9 @@ func jobResults(e *env) *cobra.Command {
 			if err := checkOutput(&run.Job, opts.Output); err != nil {
 				return err
 			}
+			if run.Job.Trial {
+				e.ui.Warnf("run %s is a trial with -limit, so its result is not whole\nto fetch another run, name it by its ID", run.ID)
+			}
 			d := download.Downloader{UI: e.ui, Conn: e.conn, Client: client}
 			switch {
 			case failed:

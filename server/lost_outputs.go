@@ -52,9 +52,13 @@ func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfini
 			warnings = append(warnings, fmt.Sprintf("the input derives from run %s, which is incomplete: %d of its %d partitions failed, "+
 				"which its job tolerates", id, c.Failed+c.Cancelled, c.Total))
 		} else if c.Failed+c.Cancelled > 0 {
+			remedy := "agent job retry " + r.Arguments()
+			if snap.Stages(r) != nil { // a retry does not repeat the jobs that have succeeded without the samples
+				remedy = "run the pipeline again"
+			}
 			warnings = append(warnings,
 				fmt.Sprintf("the input from run %s is incomplete: %d of its %d partitions failed, which its job tolerates; "+
-					"to complete it: agent job retry %s", id, c.Failed+c.Cancelled, c.Total, r.Arguments()))
+					"to complete it: %s", id, c.Failed+c.Cancelled, c.Total, remedy))
 		}
 		if direct && unfinished && s.UnavailableOutputs(snap, r) > 0 {
 			warnings = append(warnings, fmt.Sprintf("the input from run %s has outputs that are lost or on nodes that are down; "+

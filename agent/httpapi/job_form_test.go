@@ -69,6 +69,21 @@ func FuzzJobForm(f *testing.F) {
 	})
 }
 
+func TestEveryJobGetsEveryFile(t *testing.T) {
+	form, err := readJobForm(strings.NewReader(formOf("jobspec=a", "file;a.txt=A")), "B")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var jobs []*sheaf.Job
+	for _, script := range []string{"cat a.txt", "cat $(echo a).$EXTENSION"} {
+		config := map[string]any{"command": "bash", "args": []any{"-c", script, sheaf.ShellName}}
+		jobs = append(jobs, &sheaf.Job{Task: sheaf.Task{Driver: "exec", Config: config}})
+	}
+	if err := form.complete(t.Context(), jobs); err != nil || len(jobs[1].Task.Files) != 1 {
+		t.Errorf("got %v and %v, want the file that only the other job names", jobs[1].Task.Files, err)
+	}
+}
+
 // TestFormOfBrowser: a browser has changed the line ends of a text field, and dropped the folder of a file.
 func TestFormOfBrowser(t *testing.T) {
 	form, err := readJobForm(strings.NewReader(formOf("jobspec=a\r\nb", "var=v=c\r\nd", "file;x.sh=e\r\n")), "B")

@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/sheaf"
+	"strings"
 )
 
 // formTimeout bounds the search for the scripts of a form, which takes milliseconds for real ones.
@@ -109,6 +110,14 @@ func (a *API) submitForm(ctx context.Context, in InNamespace, id sheaf.RunID, jo
 	if len(jobs) == 1 {
 		return a.submitParsed(ctx, in, submitBody{ID: id}, jobs[0])
 	}
+	for _, job := range jobs {
+		if a.Server.Snapshot().Run(id+sheaf.RunID("-"+job.Name)) != nil {
+			continue // a repeated request
+		}
+		if err := a.checkAhead(ctx, in, job, jobs); err != nil {
+			return nil, fmt.Errorf("job %q: %w", job.Name, err)
+		}
+	}
 	var reply *Body[api.SubmitReply]
 	var runs []sheaf.RunStub
 	var created []sheaf.RunID
@@ -138,6 +147,26 @@ func (a *API) submitForm(ctx context.Context, in InNamespace, id sheaf.RunID, jo
 	}
 	reply.Body.Run, reply.Body.Runs = runs[len(runs)-1], &runs
 	return reply, nil
+}
+
+// checkAhead finds the likely reasons to reject a job before any run of its form exists, because a withdrawn run uses up its ID.
+func (a *API) checkAhead(ctx context.Context, in InNamespace, job *sheaf.Job, jobs []*sheaf.Job) error {
+	raw, err := json.Marshal(job)
+	if err != nil {
+		return err
+	}
+	if job, err = a.readJob(ctx, raw, in, ""); err != nil || job.Multiregion != nil {
+		return err
+	}
+	job.Inputs = slices.DeleteFunc(job.Inputs, func(input sheaf.Input) bool {
+		name, _, _ := sheaf.CutResult(input.Source)
+		return strings.Contains(input.Source, "${") || slices.ContainsFunc(jobs, func(j *sheaf.Job) bool { return j.Name == name })
+	})
+	if err := mayReadResults(ctx, job); err != nil {
+		return err
+	}
+	_, _, err = a.Server.Snapshot().Pinned(sheaf.Job{Namespace: job.Namespace, After: job.After, Inputs: job.Inputs})
+	return err
 }
 
 func (a *API) submitParsed(ctx context.Context, in InNamespace, body submitBody, job *sheaf.Job) (_ *Body[api.SubmitReply], err error) {

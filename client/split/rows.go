@@ -39,8 +39,8 @@ func readSheet(ctx context.Context, s *sheaf.Split, sources source.Config) (Rows
 		return nil, fmt.Errorf("%s: %w", s.Sheet.Source, err)
 	}
 	defer func() { _ = f.Close() }() // read-only
-	t, err := rows.Read(ctx, s.Sheet.Path, f, rows.Options{Settings: dialect.Settings{Separator: s.Separator, Quotes: s.Quotes},
-		AllowEmpty: s.AllowEmpty})
+	t, err := rows.Read(ctx, s.Sheet.Source+"/"+s.Sheet.Path, f,
+		rows.Options{Settings: dialect.Settings{Separator: s.Separator, Quotes: s.Quotes}, AllowEmpty: s.AllowEmpty})
 	if err != nil {
 		return nil, err
 	}

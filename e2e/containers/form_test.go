@@ -40,7 +40,7 @@ func TestFormOfCurl(t *testing.T) {
 	got := newLauncher(t, "containerd").runScript(t, dir, `BUCKET_BLOCK=; `+startCluster+`
 		put() {
 			curl -sS -o ../reply -w '%{http_code}\n' -X ${method:-PUT} -F jobspec=@${spec:-job.hcl} -F var=day=monday "$@" \
-  $SHEAF_ADDR/v1/jobs
+				$SHEAF_ADDR/v1/jobs
 		}
 		files=(-F file=@count.py -F 'file=@lib/words.py;filename=lib/words.py' -F file=@plan.csv)
 		head -c 600k /dev/zero > ../large; head -c 20M /dev/zero > ../huge
@@ -51,10 +51,11 @@ func TestFormOfCurl(t *testing.T) {
 		agent job wait -q by-form >&2; curl -sS $SHEAF_ADDR/v1/job/by-form/stdout
 		agent job run -q -id by-command -var day=monday job.hcl >&2
 		job() { curl -sS $SHEAF_ADDR/v1/job/$1 | jq '.job | del(.task.files[].modified)'; }; diff <(job by-form) <(job by-command)
+		sed s,job://list,job://absent, list.hcl > early.hcl; spec=early.hcl put -F id=both # it does not use up its ID
 		for _ in 1 2; do spec=list.hcl put -F 'file=@a"b.txt' -F id=both; done; jq -r '.runs[].id' ../reply
 		agent job wait -q both-show >&2; curl -sS $SHEAF_ADDR/v1/job/both-show/stdout
 		curl -sS $SHEAF_ADDR/v1/job/both-list | jq -r '.job.task.files[].path'`)
-	several := "200\n200\nboth-list\nboth-show\nnamed nowhere\na\"b.txt\n"
+	several := "400\n200\n200\nboth-list\nboth-show\nnamed nowhere\na\"b.txt\n"
 	if want := "413\n413\n400\n400\n400\n403\n415\n0\n200\n200\nfalse\nmonday 2\nmonday 3\n" + several; got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}

@@ -231,7 +231,8 @@ const steps = {
     write('stages/samples.csv', 'sample,weight\nliver,1\nlung,x\n');
     const stage = (name, from, script) => jobspec(name, script, `input "i" { source = "job://${from}/o" }\nsplit { from = "i" }\noutput "o" {}\n${once}`);
     write('stages/all.hcl', jobspec('weigh', 'echo ${row.weight} > o/${row.sample}', 'split { rows = "samples.csv" }\noutput "o" {}')
-      + stage('check', 'weigh', 'cp i/* o/; grep -q 1 i/* || { echo no number >&2; exit 1; }') + stage('report', 'check', 'cp i/* o/'));
+      + stage('check', 'weigh', 'cp i/* o/; grep -q 1 i/* || { echo no number >&2; exit 1; }') + stage('report', 'check', 'cp i/* o/')
+      + jobspec('total', 'cat i/*', 'input "i" { source = "job://report/o" }'));
     const page = await open('/ui/new');
     await page.getByLabel('Or their folder').setInputFiles(DIR + '/stages');
     await waitForText(page, '1 file chosen');

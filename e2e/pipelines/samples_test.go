@@ -215,8 +215,11 @@ func TestLimit(t *testing.T) {
 	p.write("reads/b", "b\n")
 	p.run("state", 0, "run", "p.hcl", "-o", "out")
 	p.wantRan("the full run", allStages("b")...)
-	p.run("state", 0, "run", "p.hcl", "-limit", "1")
+	p.run("state", 0, "run", "p.hcl", "-limit", "1", "-o", "out")
 	p.ran()
+	if kept, _ := filepath.Glob(filepath.Join(p.dir, "out/*/.sheaf-previous")); len(kept) == 0 {
+		t.Error("got no .sheaf-previous after a trial, want the whole result in it")
+	}
 	p.run("state", 0, "run", "p.hcl", "-o", "out")
 	p.wantRan("after another trial")
 	p.run("state", 2, "run", "p.hcl", "-limit", "1", "-rerun")

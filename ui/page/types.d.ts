@@ -50,7 +50,7 @@ export interface Region { name: string; home?: boolean; partitions: Counts; sile
 
 export interface Summary extends RunStub {
   rate: number; eta_low?: string; eta_high?: string; bytes?: number; waiting?: string[]; slowest?: Partition[]; backups?: number;
-  failures?: ErrorGroup[]; warnings?: string[]; conflict?: { message?: string; output: string; partitions: [number, number] };
+  failures?: ErrorGroup[]; warnings?: string[]; trial?: boolean; conflict?: { message?: string; output: string; partitions: [number, number] };
   unreached?: number; copies?: SingleCopies; result_sha?: string; published?: string; published_cid?: string; reduce?: Partition;
   regions?: Region[]; running_totals?: UsageTotals; reads?: string[]; started_by?: { cause: string; replaces?: string }; stages?: string[];
   /** Added by the page. */

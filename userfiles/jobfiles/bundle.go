@@ -45,24 +45,24 @@ func (b Bundle) Attach(ctx context.Context, jobs []*sheaf.Job, name string, tabl
 		}
 	}
 	for _, file := range slices.Sorted(maps.Keys(b)) {
-		takers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool {
-			return !slices.ContainsFunc(job.Tasks(), func(t *sheaf.Task) bool { return Index(t.Files, file) >= 0 })
+		isAttached := slices.ContainsFunc(jobs, func(job *sheaf.Job) bool {
+			return slices.ContainsFunc(job.Tasks(), func(t *sheaf.Task) bool { return Index(t.Files, file) >= 0 })
 		})
 		switch {
 		case slices.Contains(tables, file):
 			continue
 		case filter.IsSecret(file) || slices.ContainsFunc(strings.Split(file, "/"), ignore.HasSecretName):
-			if len(takers) == 0 {
+			if !isAttached {
 				return sheaf.Invalid.Errorf("%q is a secret file, and the cluster would store it with the job", file).WithField("file").
 					WithHint("leave it out and use a secret block, or name it in a file block")
 			}
 			continue
-		case len(takers) == 0:
-			if takers, err = jobs, b.checkFolder(jobs, file); err != nil {
+		case !isAttached:
+			if err := b.checkFolder(jobs, file); err != nil {
 				return err
 			}
 		}
-		for _, job := range takers {
+		for _, job := range jobs { // a job may compute the name of a file that another one states
 			b.attachFile(job, file)
 		}
 	}

@@ -175,6 +175,9 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string, nodeLabel fu
 	if u != nil && u.Killed > 0 && u.MaxMemory > u.Memory {
 		ui.Printf("%s killed for memory will get more when the others have ended\n", phrase.Count(u.Killed, "partition"))
 	}
+	if s.Trial {
+		fmt.Fprintln(w, "this run is a trial with -limit, so its result is not whole")
+	}
 	printEach(w, "warning:", s.Warnings...)
 }
 

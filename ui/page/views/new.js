@@ -87,7 +87,7 @@ export function view({ root, query, signal }) {
       if (jobs.length > 1 && isStanding(jobs[0])) throw new Error('Submit a file of several standing jobs with agent job run, which stores all of them or none.');
       const plan = await describePlan(jobs, pollSignal);
       show(output, !andRun && plan);
-      if (andRun) confirmAction({ title: 'Run ' + jobs.map((job) => job.name).join(', '), verb: 'Run', impact: plan, ...(isStanding(jobs[0]) ? store : submit)(jobs.at(-1), hcl, form) });
+      if (andRun) confirmAction({ title: 'Run ' + jobs.map((job) => job.name).join(', '), verb: 'Run', impact: plan, ...(isStanding(jobs[0]) ? store : submit)(shownJob(jobs), hcl, form) });
     } catch (problem) {
       if (pollSignal.aborted) return;
       show(output, problemText(forPage(problem)));
@@ -128,17 +128,21 @@ function store(job, hcl) {
   };
 }
 
-/** @param {any} last The job that the others lead to. @param {string} hcl @param {FormData} form */
-function submit(last, hcl, form) {
-  const query = { namespace: last.namespace };
-  form.append('id', newRunID(last.name));
+/** Returns the job whose run to open: the last stage, which has the grid of samples, or else the last job. @param {any[]} jobs */
+function shownJob(jobs) { return jobs.findLast((job) => job.split?.from) ?? jobs.at(-1); }
+
+/** @param {any} shown @param {string} hcl @param {FormData} form */
+function submit(shown, hcl, form) {
+  const query = { namespace: shown.namespace };
+  form.append('id', newRunID(shown.name));
   return {
-    done: 'Submitted ' + last.name, command: () => curlLine(form, hcl, query),
+    done: 'Submitted ' + shown.name, command: () => curlLine(form, hcl, query),
     run: async () => {
-      const { run } = await (await send('PUT', '/jobs', { query, body: form })).json();
+      const reply = await (await send('PUT', '/jobs', { query, body: form })).json();
+      const run = reply.runs?.find((/** @type {{name: string}} */ x) => x.name === shown.name) ?? reply.run;
       sessionStorage.setItem(draftKey, hcl);
       sessionStorage.setItem(runKey, run.id);
-      navigate(href('/run/' + run.id, { namespace: namespaceOf(last) }));
+      navigate(href('/run/' + run.id, { namespace: namespaceOf(shown) }));
     },
   };
 }

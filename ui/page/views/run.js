@@ -43,7 +43,8 @@ export async function view(context) {
   function draw(run) {
     show(notes, [run.error, run.conflict && (run.conflict.message ?? 'Outputs conflict.')].map((text) => text && h('p', { class: 'problem pre' }, text)),
       needsCommand(run) && isTerminal(run.status) && run.status !== 'succeeded' && h('p', { class: 'note' }, rerunHint(run)),
-      run.waiting?.map((w) => h('p', { class: 'note' }, h('b', {}, 'Waiting: '), w)), run.warnings?.map((w) => h('p', { class: 'note warning' }, w)));
+      run.waiting?.map((w) => h('p', { class: 'note' }, h('b', {}, 'Waiting: '), w)), run.warnings?.map((w) => h('p', { class: 'note warning' }, w)),
+      run.trial && h('p', { class: 'note' }, 'This run is a trial on some samples, so its result is not whole.'));
     failed.update(run);
     if (query.get('only')) {
       show(details, !run.failures?.length && h('p', {}, 'No partition has failed.'), link(base, 'Show everything'));
