@@ -122,6 +122,9 @@ func (s *jobSorter) checkUpstream(b jobBlock) {
 				quoted(first.Name), quoted(FirstStage(up.Job, s.sorted).Name))
 		}
 	}
+	if first != b.Job && first.Split != nil && first.Split.Sheet != nil && b.Task.TakesWholeRow() {
+		fail(wholeRowHint, "%s", wholeRowProblem)
+	}
 	if first == b.Job || first.Split.HasRows() {
 		return
 	}

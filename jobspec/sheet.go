@@ -9,6 +9,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// The columns of another job's table are unknown at the submission, so a split has only those that its jobs name.
+const (
+	wholeRowProblem = "a worker, or a task with ${item.…}, takes all columns, but rows from a job have only those that the jobs name"
+	wholeRowHint    = "use a plain task with ${row.NAME}, or fetch the table and name it as a file"
+)
+
 // sheet reads rows that name a file in the result of another job.
 func (b *block) sheet(s *sheaf.Split, url string) {
 	s.Sheet = &sheaf.Sheet{}
@@ -33,6 +39,8 @@ func (c *checker) sheet(j *sheaf.Job) {
 	case sheet == nil:
 	case scheme(sheet.Source) != "job" || !fs.ValidPath(sheet.Path):
 		c.fail(field, "rows names no file in the output of a job", "", `write rows = "job://JOB/OUTPUT/samples.csv", without ..`)
+	case j.Task.TakesWholeRow():
+		c.fail(field, wholeRowProblem, "", wholeRowHint)
 	case len(sheet.Columns) == 0 && !c.allowUnreadFiles:
 		c.fail(field, "the job uses no column of its rows", "", "name one, as in ${row.NAME}")
 	}

@@ -38,14 +38,17 @@ func (j *Job) IsPerSample(in Input) bool { return len(in.FileList()) > 0 || j.Sp
 // RequiresFiles reports whether a task fails if it leaves an output of the job empty.
 func (j *Job) RequiresFiles(o Output) bool { return o.NeedsFiles || !o.AllowEmpty && j.HasSamples() }
 
+// TakesWholeRow reports whether a task gets the values of its row without naming their columns.
+func (t *Task) TakesWholeRow() bool {
+	return t.Worker != nil || RefersToAny(t, func(name string) bool { return strings.HasPrefix(name, "item.") && name != "item.number" })
+}
+
 // UsedColumns returns the columns that can affect a partition. In a job with samples, tasks get no variables for the others, and reuse
 // ignores them.
 func (j *Job) UsedColumns() []string {
 	t, columns := &j.Task, j.Split.Columns()
 	isUploaded := func(f JobFile) bool { return f.Source != "" } // it may name any
-	isValue := func(name string) bool { return strings.HasPrefix(name, "item.") && name != "item.number" }
-	if !j.HasSamples() || t.Worker != nil || slices.ContainsFunc(t.Files, isUploaded) || RefersToAny(t, isValue) ||
-		len(columns) == 1 {
+	if !j.HasSamples() || t.TakesWholeRow() || slices.ContainsFunc(t.Files, isUploaded) || len(columns) == 1 {
 		return columns
 	}
 	return slices.DeleteFunc(slices.Clone(columns), func(column string) bool {

@@ -110,6 +110,8 @@ func (a *API) submitForm(ctx context.Context, in InNamespace, id sheaf.RunID, jo
 	if len(jobs) == 1 {
 		return a.submitParsed(ctx, in, submitBody{ID: id}, jobs[0])
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // a lost connection must not leave a part of them
+	defer cancel()
 	for _, job := range jobs {
 		if a.Server.Snapshot().Run(id+sheaf.RunID("-"+job.Name)) != nil {
 			continue // a repeated request
@@ -134,12 +136,13 @@ func (a *API) submitForm(ctx context.Context, in InNamespace, id sheaf.RunID, jo
 			created = append(created, reply.Body.Run.ID)
 		}
 	}
+	wasReleased := !runs[0].Held || runs[0].Started != nil // it is released last, so any hold is now an operator's
 	for i, run := range slices.Backward(runs) {
-		if run.Status.Terminal() || !run.Held {
+		if wasReleased || run.Status.Terminal() || !run.Held {
 			continue
 		}
 		params := RunParams{string(run.ID), run.Namespace}
-		released, err := a.change(context.WithoutCancel(ctx), params, server.RunChange{Paused: new(false)})
+		released, err := a.change(ctx, params, server.RunChange{Paused: new(false)})
 		if err != nil {
 			return nil, fmt.Errorf("release run %s: %w", run.ID, err)
 		}

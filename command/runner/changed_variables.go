@@ -12,9 +12,13 @@ import (
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"maps"
+	"strconv"
+	"time"
 )
 
 // variablesFile is a file in the state directory. It maps each job to the environment in which its oldest reusable results ran.
+// A trial leaves older results reusable, so its environment is an additional entry, JOB/NUMBER.
 const variablesFile = "variables.json"
 
 // variableWatch finds the environment variables that have changed since reused partitions ran.
@@ -39,15 +43,25 @@ func (w *variableWatch) changed(job *sheaf.Job) []string {
 	if w == nil {
 		return nil
 	}
-	return w.snapshots[job.Name].Changed(w.environ, job.Task.Env)
+	changed := w.snapshots[job.Name].Changed(w.environ, job.Task.Env)
+	for name, snapshot := range w.snapshots {
+		if strings.HasPrefix(name, job.Name+"/") {
+			changed = append(changed, snapshot.Changed(w.environ, job.Task.Env)...)
+		}
+	}
+	slices.Sort(changed)
+	return slices.Compact(changed)
 }
 
 // noteSubmitted records the current environment for the jobs that have no snapshot, and for those whose runs reuse nothing.
 func (w *variableWatch) noteSubmitted(p *pipeline.Pipeline) {
 	var names []string
 	for _, job := range w.jobs {
-		if w.snapshots[job.Name] == nil || p.Rerun || p.Renewed[job.Name] != "" {
+		switch {
+		case w.snapshots[job.Name] == nil, !job.Trial && (p.Rerun || p.Renewed[job.Name] != ""):
 			names = append(names, job.Name)
+		case job.Trial && len(w.changed(job)) > 0:
+			names = append(names, job.Name+"/"+strconv.FormatInt(time.Now().UnixNano(), 10))
 		}
 	}
 	w.record(names)
@@ -74,7 +88,7 @@ func (w *variableWatch) report(runs []sheaf.RunSummary) {
 		switch {
 		case run.Partitions.Reused > 0 && job.Task.Driver == "exec":
 			changed = append(changed, w.changed(job)...)
-		case run.Partitions.Reused == 0 && run.Status == sheaf.RunSucceeded:
+		case run.Partitions.Reused == 0 && run.Status == sheaf.RunSucceeded && !job.Trial:
 			renewed = append(renewed, job.Name)
 		}
 	}
@@ -91,6 +105,7 @@ func (w *variableWatch) record(jobs []string) {
 	dirty := false
 	for _, name := range jobs {
 		dirty = dirty || w.snapshots[name] != w.current
+		maps.DeleteFunc(w.snapshots, func(key string, _ *envvar.Snapshot) bool { return strings.HasPrefix(key, name+"/") })
 		w.snapshots[name] = w.current
 	}
 	if !dirty {

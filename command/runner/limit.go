@@ -15,6 +15,8 @@ func (r *Runner) applyLimit(jobs []*sheaf.Job) error {
 		return nil
 	case r.Limit < 0 || r.Limit > sheaf.MaxPartitions:
 		return exit.Usagef("-limit %d: must be 1 to 10,000,000", r.Limit)
+	case r.Bucket != nil:
+		return exit.Usagef("-limit cannot write to a bucket, where it would replace the whole result\nname a directory with -o")
 	case r.Rerun:
 		return exit.Usagef("-limit and -rerun cannot be combined: the next full run would mix new outputs with old ones\nleave one out")
 	}

@@ -91,7 +91,8 @@ func (r *reader) runJob(i int) error {
 	b := r.blocks[i]
 	name, outputs := jobNames(b)
 	if b.file != "" {
-		if !r.mentionedLater(i, " run "+b.file) && !r.mentionedLater(i, "job run -local "+b.file) {
+		isRun := func(command string) bool { return r.mentionedLater(i, command+b.file) }
+		if !slices.ContainsFunc([]string{" run ", "job run -local ", "job run -on local "}, isRun) {
 			return fmt.Errorf("no later command runs %s", b.file)
 		}
 		return r.writeFile(i)

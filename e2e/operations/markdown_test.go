@@ -56,7 +56,7 @@ func (e edition) pages(t testing.TB) (files []string) {
 var blockKinds = []string{"sh", "hcl", "json", "yaml", "python", "text"}
 
 var (
-	fileMention = regexp.MustCompile("`([a-z0-9-]+\\.(?:hcl|json|yaml|py))`")
+	fileMention = regexp.MustCompile("`([a-z0-9-]+\\.(?:hcl|json|yaml|py)|Snakefile)`")
 	commandLine = regexp.MustCompile(`(?m)^\s*[$#>]?\s*(agent|make|go|curl|git|apt|systemctl|sudo|export) `)
 )
 

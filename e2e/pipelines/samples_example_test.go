@@ -35,6 +35,15 @@ func TestSamplesExample(t *testing.T) {
 	if got, want := p.script(strings.TrimPrefix(readme[1], "sh\n")), strings.TrimPrefix(readme[3], "text\n…\n"); got != want {
 		t.Errorf("got %q, want the README's %q", got, want)
 	}
+	p.write("reduce.hcl", `job "sum" {
+  conda = "env.yml"
+  shell = "seq 3 > o/n"
+  output "o" {}
+  reduce "total" { shell = "datamash sum 1 < o/n" }
+}`)
+	if got := p.script("agent run reduce.hcl -o reduced >&2; cat reduced/sum/reduce/stdout"); got != "6\n" {
+		t.Errorf("got %q, want the sum from a reduce in the job's environment", got)
+	}
 	p.script(`micromamba create -y -q -p "$TMPDIR/env" -f env.yml
 		PATH=$PATH:$TMPDIR/env/bin snakemake -q --cores 2 --scheduler greedy
 		diff -r report result/summary/report

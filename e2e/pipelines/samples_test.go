@@ -147,6 +147,18 @@ func TestSampleErrors(t *testing.T) {
 	}
 }
 
+// TestWorkerAfterRowsOfAJob: it would silently get only some of the columns.
+func TestWorkerAfterRowsOfAJob(t *testing.T) {
+	t.Parallel()
+	for _, split := range []string{`split { rows = "job://qc/passed/samples.csv" }`, `split { from = "i" }`} {
+		p := newProject(t)
+		p.write("p.hcl", strings.Replace(fmt.Sprintf(sheetStages, ""), split, split+"\ntask \"t\" {\nworker {}\n}", 1))
+		if got := p.run("state", 2, "job", "validate", "p.hcl"); !strings.Contains(got, "takes all columns") {
+			t.Errorf("%s: got %q, want the worker rejected", split, got)
+		}
+	}
+}
+
 // TestRetryContinuesAllStages: on a cluster, and after a job that splits with a glob.
 func TestRetryContinuesAllStages(t *testing.T) {
 	t.Parallel()
@@ -223,6 +235,27 @@ func TestLimit(t *testing.T) {
 	p.run("state", 0, "run", "p.hcl", "-o", "out")
 	p.wantRan("after another trial")
 	p.run("state", 2, "run", "p.hcl", "-limit", "1", "-rerun")
+}
+
+// TestVariablesAroundTrial: a trial neither hides a changed variable from the full run, nor gives it outputs of another value.
+func TestVariablesAroundTrial(t *testing.T) {
+	t.Parallel()
+	for script, want := range map[string]string{"echo none": "none\nb\n", "echo $MODE": "b\nb\n"} {
+		p := newProject(t)
+		p.write("1.sh", script)
+		p.write("2.sh", "echo $MODE")
+		p.write("s.csv", "tool\n1\n2\n")
+		p.write("p.hcl", `job "j" {
+  split { rows = "s.csv" }
+  shell = "sh `+p.dir+`/${row.tool}.sh > o/${row.tool}"
+  output "o" {}
+}`)
+		got := p.script(`run() { MODE=$1 agent run p.hcl "$2" >&2; }
+			run a -o=out; run b -limit=1; run b -o=out; cat out/j/o/*; run c -limit=1; run b -o=out; cat out/j/o/*`)
+		if got != want+want {
+			t.Errorf("%s: got %q, want %q twice", script, got, want)
+		}
+	}
 }
 
 // TestTrialOnCluster: a trial uploads only its files, and no other job takes it for the result.

@@ -132,12 +132,12 @@ func (t *Txn) DeleteNotification(n *Notification) {
 // CountDropped counts a notification that will never be delivered.
 func (t *Txn) CountDropped() { t.meta.Notifications.Dropped++ }
 
-// EndedLast returns the run of a job that ended last before this entry, for reading, or nil. It ignores cancelled runs, those
-// of other regions, and the run except.
+// EndedLast returns the run of a job that ended last before this entry, for reading, or nil. It ignores cancelled runs, trials,
+// the runs of other regions, and the run except.
 func (t *Txn) EndedLast(namespace, name string, except sheaf.RunID) *Run {
 	var last *Run
 	for r := range t.RunsOfJob(namespace, name) {
-		if r.ID == except || r.Share != nil || r.Status != sheaf.RunFailed && r.Status != sheaf.RunSucceeded {
+		if r.ID == except || r.Share != nil || r.Job.Trial || r.Status != sheaf.RunFailed && r.Status != sheaf.RunSucceeded {
 			continue
 		}
 		if last == nil || r.EndedMs >= last.EndedMs {

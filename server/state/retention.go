@@ -24,7 +24,8 @@ func (s *Snapshot) AwaitsRecovery(r *Run) bool {
 		return false
 	}
 	for x := range s.RunsOfJob(r.Job.Namespace, r.Job.Name) {
-		if x.ID != r.ID && x.Share == nil && (x.Status == sheaf.RunFailed || x.Status == sheaf.RunSucceeded) && x.EndedMs >= r.EndedMs {
+		hasEnded := x.Status == sheaf.RunFailed || x.Status == sheaf.RunSucceeded
+		if x.ID != r.ID && x.Share == nil && !x.Job.Trial && hasEnded && x.EndedMs >= r.EndedMs {
 			return false
 		}
 	}

@@ -31,5 +31,10 @@ func (b *Builder) addSoftware(job *sheaf.Job, dir string) error {
 	}
 	job.Conda, job.Python = "", false
 	env.Apply(job)
+	if r := job.Reduce; r != nil && r.Task.Driver == "exec" && r.Task.Setup == nil { // as it would get the job's image
+		reducing := job.Reducing()
+		env.Apply(reducing)
+		r.Task = reducing.Task
+	}
 	return nil
 }

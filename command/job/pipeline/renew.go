@@ -29,19 +29,30 @@ func (p *Pipeline) FindRenewed(ctx context.Context, own *deps.OwnFiles, changed 
 		if p.Rerun || job.Meta[sheaf.DefaultReuseMeta] == "" || !job.Reuse || job.Task.Driver != "exec" {
 			continue
 		}
-		last, _, err := p.Client.Summary(ctx, job.Name, api.Read{})
-		if err != nil || !last.Status.Terminal() { // there is none, or the submission reports it
-			continue
-		}
-		r := &renewal{own: own, variables: changed(job), hasSucceeded: last.Status == sheaf.RunSucceeded,
-			sets: deps.Sets{}, searched: map[string]bool{}}
-		if r.searchJob(job); r.reason == "" && deps.FindsMisses(job) && (r.hasSucceeded || len(r.variables) > 0) {
-			_ = p.Client.Ended(ctx, string(last.ID), api.EndedOptions{Logs: true}, r.add) // results without their records are not reused
+		r := &renewal{own: own, variables: changed(job), searched: map[string]bool{}}
+		for _, run := range p.lastRuns(ctx, job) {
+			r.hasSucceeded, r.sets = run.Status == sheaf.RunSucceeded, deps.Sets{}
+			if r.searchJob(job); r.reason == "" && deps.FindsMisses(job) && (r.hasSucceeded || len(r.variables) > 0) {
+				_ = p.Client.Ended(ctx, string(run.ID), api.EndedOptions{Logs: true}, r.add) // results without their records are not reused
+			}
 		}
 		if r.reason != "" {
 			p.Renewed[job.Name] = r.reason
 		}
 	}
+}
+
+// lastRuns returns the runs whose records cover what a job would reuse. A trial covers only some samples, so the earlier runs count too.
+func (p *Pipeline) lastRuns(ctx context.Context, job *sheaf.Job) []sheaf.RunStub {
+	last, _, err := p.Client.Summary(ctx, job.Name, api.Read{})
+	if err != nil || !last.Status.Terminal() { // there is none, or the submission reports it
+		return nil
+	}
+	if !last.Trial {
+		return []sheaf.RunStub{last.RunStub}
+	}
+	runs, _ := p.allRuns(ctx) // the submission reports it
+	return slices.DeleteFunc(runs, func(run sheaf.RunStub) bool { return run.Name != job.Name || !run.Status.Terminal() })
 }
 
 // renewal finds why a job runs again.

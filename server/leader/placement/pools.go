@@ -99,6 +99,9 @@ func (e *Evaluator) describeWork(snap *state.Snapshot, r *state.Run, nowMs int64
 	need := r.Need(nowMs)
 	w := demand.Work{Run: r.ID, Job: r.LocalJob(), Pin: pinnedNode(snap, r), Assigned: map[sheaf.NodeID]int{}, Ready: need.Ready,
 		Limit: r.MaxInFlight, Digest: r.CurrentDigest()}
+	if p := r.Job.Parallelism; p != nil && p.Shared { // it must not take the only node from the stage that it waits for
+		w.Ready = min(w.Ready, headroom(snap, r, nowMs))
+	}
 	soloReady, soloRunning := soloPartitions(snap, r, nowMs)
 	w.Solo = len(soloReady) + len(soloRunning)
 	single := func(kind scheduler.Kind, x state.Exec, ready bool) {

@@ -28,6 +28,7 @@ type Ledger struct {
 	home             string // name of the home region
 	node             sheaf.NodeID
 	session          uint64
+	homeLevel        uint32                            // of its log, which must not get fields of a later one
 	unreported       map[sheaf.RunID]map[uint32]uint32 // attempt of the home, by partition
 	shares           map[sheaf.RunID]uint64            // runs that the home has introduced, with their index there
 	rejections       map[sheaf.RunID]string            // runs that this region cannot run, and why
@@ -157,6 +158,7 @@ func (l *Ledger) Open(spec *wire.RunSpec, s *fsm.Share) *fsm.Command {
 // Opened records the reply to Open. If it was rejected, Rejections reports the reason to the home.
 func (l *Ledger) Opened(spec *wire.RunSpec, s *fsm.Share, err error) {
 	run := sheaf.RunID(spec.Run)
+	l.homeLevel = spec.Level
 	if err != nil {
 		l.rejections[run], l.unsentRejections[run] = err.Error(), true
 		return
@@ -332,7 +334,9 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 		if awaitsCopies && row.State == sheaf.PartitionSucceeded && protection.IsExposed(row.Holders()) {
 			continue // the home counts what a region reports as protected
 		}
-		appendResult(res, r, i, row)
+		if appendResult(res, r, i, row); l.homeLevel >= level.Samples {
+			res.Content = append(res.Content, row.Content)
+		}
 		delete(unreported, i)
 		if len(res.Partition) == MaxResults {
 			break
@@ -397,7 +401,6 @@ func appendResult(res *wire.Results, r *state.Run, i uint32, row table.Row) {
 	res.CpuMs = append(res.CpuMs, row.CPUMs)
 	res.PeakMemoryKib = append(res.PeakMemoryKib, row.PeakKiB)
 	res.Digest = append(res.Digest, row.Output[:]...)
-	res.Content = append(res.Content, row.Content)
 }
 
 // HandleVerdicts returns the commands for the home's verdicts: outputs that do not count are forgotten.
