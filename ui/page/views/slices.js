@@ -46,11 +46,17 @@ function columns(jobs) {
   return [...all].sort(([a], [b]) => a < b ? 1 : -1).slice(0, maxColumns);
 }
 
-/** Returns a test of whether a job should have a slice: its values have the names of the job's own, and the job's schedule gives them. @param {Standing} job */
-function expectation({ slices = [], scheduled_dates: dates }) {
+/**
+ * Returns a test of whether a job should have a slice: its values have the names of the job's own, the job's schedule gives them, and they
+ * are not before all slices of the job and of those that it reads.
+ * @param {Standing} job @param {Standing[]} jobs
+ */
+function expectation({ name, reads, slices = [], scheduled_dates: dates }, jobs) {
+  const [first = ''] = jobs.filter((x) => x.name === name || reads?.includes(x.name)).flatMap((x) => x.slices ?? []).map((s) => label(s.params)).sort();
   const names = (/** @type {Record<string, string>} */ params) => Object.keys(params).sort().join(' ');
   const ownNames = new Set(slices.map((s) => names(s.params))), ownDates = new Set(dates);
-  return (/** @type {Record<string, string>} */ params) => ownNames.has(names(params)) && (!dates || Object.values(params).some((value) => ownDates.has(value)));
+  return (/** @type {Record<string, string>} */ params) => ownNames.has(names(params)) && label(params) >= first
+    && (!dates || Object.values(params).some((value) => ownDates.has(value)));
 }
 
 /** @param {Standing} job @param {Record<string, string>} params @param {Slice | undefined} slice @param {boolean} isExpected */
@@ -67,7 +73,7 @@ function grid(jobs) {
   return h('div', { class: 'slices', tabindex: 0, role: 'group', 'aria-label': 'Grid of slices' }, h('table', {},
     h('thead', {}, h('tr', {}, h('td', {}), all.map(([values, params]) => h('th', { scope: 'col', title: values }, h('span', {}, Object.values(params).map((v) => v === v.trim() ? v : JSON.stringify(v)).join(' ')))))),
     h('tbody', {}, jobs.map((job) => {
-      const byValues = new Map(job.slices?.map((s) => [label(s.params), s])), isExpected = expectation(job);
+      const byValues = new Map(job.slices?.map((s) => [label(s.params), s])), isExpected = expectation(job, jobs);
       return h('tr', {}, h('th', { scope: 'row' }, standingLink(job)), all.map(([values, params]) => cell(job, params, byValues.get(values), isExpected(params))));
     }))));
 }
@@ -79,7 +85,7 @@ export function sliceGrid(name, signal) {
   poll(signal, problem, async (pollSignal) => {
     const jobs = await readPipeline(name, pollSignal), own = jobs.find((job) => job.name === name);
     const broken = own?.slices?.filter((s) => brokenStates.includes(s.state)).toReversed() ?? [];
-    const known = new Set(own?.slices?.map((s) => label(s.params))), isExpected = own && expectation(own);
+    const known = new Set(own?.slices?.map((s) => label(s.params))), isExpected = own && expectation(own, jobs);
     const missing = columns(jobs).filter(([values, params]) => !known.has(values) && isExpected?.(params)).length;
     section.hidden = !own;
     show(content, own && [h('p', { class: 'quiet' }, `${pluralize((own.slices?.length ?? 0) + missing, 'slice')}, ${(own.not_done ?? 0) + missing} not done`), grid(jobs),
