@@ -41,7 +41,7 @@ func TestSamplesExample(t *testing.T) {
   output "o" {}
   reduce "total" { shell = "datamash sum 1 < o/n" }
 }`)
-	if got := p.script("agent run reduce.hcl -o reduced >&2; cat reduced/sum/reduce/stdout"); got != "6\n" {
+	if got := p.script("agent run reduce.hcl -o reduced"); got != "6\n" {
 		t.Errorf("got %q, want the sum from a reduce in the job's environment", got)
 	}
 	p.script(`micromamba create -y -q -p "$TMPDIR/env" -f env.yml

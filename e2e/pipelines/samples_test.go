@@ -152,7 +152,8 @@ func TestWorkerAfterRowsOfAJob(t *testing.T) {
 	t.Parallel()
 	for _, split := range []string{`split { rows = "job://qc/passed/samples.csv" }`, `split { from = "i" }`} {
 		p := newProject(t)
-		p.write("p.hcl", strings.Replace(fmt.Sprintf(sheetStages, ""), split, split+"\ntask \"t\" {\nworker {}\n}", 1))
+		jobs := strings.Replace(fmt.Sprintf(sheetStages, ""), "o/${row.sample}", "o/text", 1)
+		p.write("p.hcl", strings.Replace(jobs, split, split+"\ntask \"t\" {\nworker {}\n}", 1))
 		if got := p.run("state", 2, "job", "validate", "p.hcl"); !strings.Contains(got, "takes all columns") {
 			t.Errorf("%s: got %q, want the worker rejected", split, got)
 		}
@@ -247,7 +248,7 @@ func TestVariablesAroundTrial(t *testing.T) {
 		p.write("s.csv", "tool\n1\n2\n")
 		p.write("p.hcl", `job "j" {
   split { rows = "s.csv" }
-  shell = "sh `+p.dir+`/${row.tool}.sh > o/${row.tool}"
+  shell = "sh '`+p.dir+`'/${row.tool}.sh > o/${row.tool}"
   output "o" {}
 }`)
 		got := p.script(`run() { MODE=$1 agent run p.hcl "$2" >&2; }
