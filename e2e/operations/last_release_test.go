@@ -102,6 +102,7 @@ func checkPagesWithOwnTests(t *testing.T, release edition) {
 		blocks, _ := readPage(t, file)
 		for _, b := range blocks {
 			tested[[2]string{b.kind, b.text}] = true
+			tested[[2]string{b.kind, strings.ReplaceAll(b.text, " -on local ", " -local ")}] = true // other pages test that spelling
 		}
 	}
 	for _, file := range release.pages(t) {
