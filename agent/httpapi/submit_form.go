@@ -15,13 +15,14 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"strings"
+
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/internal/textfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/sheaf"
-	"strings"
 )
 
 // formTimeout bounds the search for the scripts of a form, which takes milliseconds for real ones.

@@ -7,14 +7,15 @@ import (
 	"slices"
 	"strings"
 
+	"maps"
+	"strconv"
+	"time"
+
 	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
-	"maps"
-	"strconv"
-	"time"
 )
 
 // variablesFile is a file in the state directory. It maps each job to the environment in which its oldest reusable results ran.
