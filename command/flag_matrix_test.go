@@ -231,6 +231,12 @@ func (r *recorder) checkCell(t *testing.T, name, mode string, f *pflag.Flag, bas
 func (r *recorder) checkPrinted(t *testing.T, args []string, want *sheaf.Job) {
 	t.Helper()
 	printed := runCLIWithInput(t.Context(), strings.NewReader("x\ny\n"), slices.Concat(args[:2], []string{"-print"}, args[2:])...)
+	if want.Trial { // no jobspec can say that
+		if printed.code != 2 {
+			t.Errorf("%q with -print: got exit code %d, want 2", args, printed.code)
+		}
+		return
+	}
 	got, err := readBack(printed.out)
 	if err != nil {
 		t.Errorf("%q with -print: got %v, want a valid jobspec\n%s%s", args, err, printed.out, printed.err)
