@@ -21,6 +21,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// maxReliefs is how often a staging waits for copies to make way. It cannot know how much it needs.
+const maxReliefs = 8
+
 // stager creates the directories of executions, with their inputs.
 type stager struct {
 	cfg      *Config
@@ -101,7 +104,12 @@ func (s *stager) stage(x *execution.Execution) {
 		if uplink.IsNoSpace(err) && s.cfg.Space.Reclaim(math.MaxInt64) > 0 {
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
 		}
-		if mayHaveCopies := !s.cfg.HasShell && !s.cfg.Transient; uplink.IsNoSpace(err) && mayHaveCopies && s.cfg.Space.Await(ctx) {
+		mayHaveCopies := !s.cfg.HasShell && !s.cfg.Transient
+		for i := 0; i < maxReliefs && uplink.IsNoSpace(err) && mayHaveCopies; i++ {
+			s.cfg.Space.Reclaim(math.MaxInt64) // what it has just fetched was not enough either
+			if !s.cfg.Space.Await(ctx) {
+				break
+			}
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
 		}
 		s.loop.Post(func() {
