@@ -40,6 +40,7 @@ type Space struct {
 	mu       sync.Mutex
 	credit   int64 // what may be written until the next measurement
 	capacity atomic.Int64
+	awaited  atomic.Pointer[time.Time] // when work last waited for space
 }
 
 // Make frees space for some bytes that are about to be written, as far as it can.
@@ -76,6 +77,7 @@ func (s *Space) Await(ctx context.Context) bool {
 		return false
 	}
 	for end := time.Now().Add(reliefTimeout); time.Now().Before(end); {
+		s.awaited.Store(new(time.Now()))
 		s.OnShortage(before.FreeBytes + min(before.floor(), before.Bytes))
 		if wait.Sleep(ctx, checkInterval/10) != nil {
 			return false
@@ -85,6 +87,12 @@ func (s *Space) Await(ctx context.Context) bool {
 		}
 	}
 	return false
+}
+
+// IsAwaited reports whether work has just waited for space. Second copies must not take it again.
+func (s *Space) IsAwaited() bool {
+	t := s.awaited.Load()
+	return t != nil && time.Since(*t) < 2*reliefTimeout
 }
 
 // floor returns the free space that [Space] keeps.

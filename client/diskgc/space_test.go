@@ -70,4 +70,7 @@ func TestAwait(t *testing.T) {
 	if !s.Await(t.Context()) {
 		t.Error("got no space, want that of the copy")
 	}
+	if !s.IsAwaited() {
+		t.Error("got the space free for new copies, want it kept for the work")
+	}
 }

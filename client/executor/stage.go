@@ -104,12 +104,10 @@ func (s *stager) stage(x *execution.Execution) {
 		if uplink.IsNoSpace(err) && s.cfg.Space.Reclaim(math.MaxInt64) > 0 {
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
 		}
-		mayHaveCopies := !s.cfg.HasShell && !s.cfg.Transient
-		for i := 0; i < maxReliefs && uplink.IsNoSpace(err) && mayHaveCopies; i++ {
-			s.cfg.Space.Reclaim(math.MaxInt64) // what it has just fetched was not enough either
-			if !s.cfg.Space.Await(ctx) {
-				break
-			}
+		mayGetMore := !s.cfg.HasShell && !s.cfg.Transient
+		for i := 0; i < maxReliefs && uplink.IsNoSpace(err) && mayGetMore; i++ {
+			s.cfg.Space.Reclaim(math.MaxInt64)  // what it has just fetched was not enough either
+			mayGetMore = s.cfg.Space.Await(ctx) // if nothing has come, it may have come just before
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
 		}
 		s.loop.Post(func() {

@@ -26,6 +26,9 @@ func (h *Holder) Fetch(f *wire.Fetch, dial func(address string) (wire.NodesClien
 			return
 		}
 		bytes, rejection := room(f.GetIsRepair())
+		if h.space.IsAwaited() {
+			rejection = "is full"
+		}
 		if rejection != "" && f.GetPull() {
 			send(&wire.Fetched{Id: f.GetId(), Refusal: rejection, Error: "it " + rejection})
 			return
