@@ -125,7 +125,7 @@ func TestFailedSample(t *testing.T) {
 	p.wantRan("after the repair", allStages("b")...)
 }
 
-// TestSampleErrors: mistakes in the sheet or the file are rejected before any task.
+// TestSampleErrors: errors in the sheet or the file are rejected before any task.
 func TestSampleErrors(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ row, old, text, want string }{

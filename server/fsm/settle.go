@@ -144,7 +144,7 @@ func (p *settling) hasCandidate(i int, input uint64) bool {
 	return ok && (m.Row.Input == input || PlantedFault == faultAnyInput) && p.origins.Reachable(m)
 }
 
-// hold handles a partition that lacks an upstream output. It reports whether that has failed for good.
+// hold handles a partition whose upstream output is missing. It reports whether that has failed permanently.
 func (p *settling) hold(i int) (hasFailed bool) {
 	isFinal := false // an output of an ended run may also be gone
 	for k := 0; p.upstream != nil && k < len(p.upstream.Runs); k++ {
