@@ -10,6 +10,9 @@ import (
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
+// MaxReliefs is how often one piece of work waits for copies to make way. It cannot know how much it needs.
+const MaxReliefs = 8
+
 const (
 	// maxFloor is the free space that Space keeps besides what work is known to need, unless that is more than a quarter of the disk. A
 	// task that states no disk may write for a few seconds before the next check.
@@ -20,6 +23,8 @@ const (
 	checkInterval = 2 * time.Second
 	// reliefTimeout is how long work waits for the servers to take copies off a full disk.
 	reliefTimeout = 5 * time.Second
+	// futileInterval is how long tasks start without waiting after no copy has made way.
+	futileInterval = time.Minute
 	// A capacity that has changed by a factor of smallChange is reported after reportInterval, and by largeChange immediately. Each report
 	// is an entry in the servers' log.
 	smallChange, largeChange = 1.25, 2
@@ -37,18 +42,38 @@ type Space struct {
 	// OnShortage, if set, is called with the bytes of a request that has left less than the floor.
 	OnShortage func(bytes int64)
 
-	mu       sync.Mutex
-	credit   int64 // what may be written until the next measurement
-	capacity atomic.Int64
-	awaited  atomic.Pointer[time.Time] // when work last waited for space
+	mu            sync.Mutex
+	credit        int64 // what may be written until the next measurement
+	capacity      atomic.Int64
+	awaited       atomic.Pointer[time.Time] // when work last waited for space
+	awaitedInVain atomic.Pointer[time.Time]
 }
 
 // Make frees space for some bytes that are about to be written, as far as it can.
-func (s *Space) Make(bytes int64) {
+func (s *Space) Make(bytes int64) { s.fits(bytes) }
+
+// fits is like [Space.Make], and reports whether the bytes fit.
+func (s *Space) fits(bytes int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.credit -= max(bytes, minRequest); s.credit < 0 {
-		s.make(bytes)
+	if s.credit -= max(bytes, minRequest); s.credit >= 0 {
+		return true
+	}
+	free, ok := s.make(bytes)
+	return !ok || free >= bytes
+}
+
+// MakeOrAwait is like [Space.Make], and lets second copies make way while the bytes do not fit. It is for a task, whose own write cannot
+// wait. Since the bytes are an estimate, a wait in vain is repeated only after a while, or if mustTry is set.
+func (s *Space) MakeOrAwait(ctx context.Context, bytes int64, mustTry bool) {
+	for i := 0; i < MaxReliefs && !s.fits(bytes); i++ {
+		if t := s.awaitedInVain.Load(); t != nil && time.Since(*t) < futileInterval && !mustTry {
+			return
+		}
+		if !s.Await(ctx) {
+			s.awaitedInVain.Store(new(time.Now()))
+			return
+		}
 	}
 }
 

@@ -74,3 +74,32 @@ func TestAwait(t *testing.T) {
 		t.Error("got the space free for new copies, want it kept for the work")
 	}
 }
+
+// TestTaskWaitsForCopiesToMakeWay: a task used up its attempts on a disk that second copies had filled, before they were dropped.
+func TestTaskWaitsForCopiesToMakeWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const copySize = 4 << 20
+		free, copies, began := int64(1<<20), 2, time.Now()
+		s := &Space{
+			Measure: func() (Usage, error) { return Usage{Bytes: 64<<20 - free, FreeBytes: free}, nil },
+			Reclaim: func(int64) int64 { return 0 },
+			OnShortage: func(int64) {
+				if time.Since(began) >= time.Second && copies > 0 {
+					free, copies, began = free+copySize, copies-1, time.Now()
+				}
+			},
+		}
+		if s.MakeOrAwait(t.Context(), 2*copySize, false); copies > 0 {
+			t.Errorf("got a start with %d free bytes, want one after both copies have made way", free)
+		}
+		for _, step := range []struct {
+			mustTry bool
+			want    time.Duration
+		}{{false, reliefTimeout}, {false, 0}, {true, reliefTimeout}} {
+			start := time.Now()
+			if s.MakeOrAwait(t.Context(), 3*copySize, step.mustTry); time.Since(start) != step.want {
+				t.Errorf("without copies, and with mustTry %t: got a wait of %v, want %v", step.mustTry, time.Since(start), step.want)
+			}
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/executor/uplink"
@@ -20,9 +21,6 @@ import (
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// maxReliefs is how often a staging waits for copies to make way. It cannot know how much it needs.
-const maxReliefs = 8
 
 // stager creates the directories of executions, with their inputs.
 type stager struct {
@@ -99,13 +97,17 @@ func (s *stager) stage(x *execution.Execution) {
 	}
 	wanted := expectedBytes(x)
 	s.spawn(x, func() {
-		s.cfg.Space.Make(wanted)
+		mayGetMore := !s.cfg.HasShell && !s.cfg.Transient
+		if mayGetMore {
+			s.cfg.Space.MakeOrAwait(ctx, wanted, req.Attempt > 1)
+		} else {
+			s.cfg.Space.Make(wanted)
+		}
 		space, restored, err := s.create(ctx, req, job.Task.Checkpoint)
 		if uplink.IsNoSpace(err) && s.cfg.Space.Reclaim(math.MaxInt64) > 0 {
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
 		}
-		mayGetMore := !s.cfg.HasShell && !s.cfg.Transient
-		for i := 0; i < maxReliefs && uplink.IsNoSpace(err) && mayGetMore; i++ {
+		for i := 0; i < diskgc.MaxReliefs && uplink.IsNoSpace(err) && mayGetMore; i++ {
 			s.cfg.Space.Reclaim(math.MaxInt64)  // what it has just fetched was not enough either
 			mayGetMore = s.cfg.Space.Await(ctx) // if nothing has come, it may have come just before
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
