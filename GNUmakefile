@@ -73,10 +73,13 @@ demo: build ## run a real job on real files and check its result; needs no root
 
 # The tiers of tests. The longest suites come first, so that no core is idle while the last one runs.
 BASIC_SUITES  := ./e2e/run ./e2e/stored ./e2e/rig/harness ./e2e/cmd/mutation ./e2e/rig/plot ./e2e/rig/port ./e2e/cmd/report ./e2e/rig/strictshell
-LONGEST_SUITES := ./e2e/cluster ./e2e/regions ./e2e/upgrade ./e2e/operations ./e2e/page ./e2e/tasks ./e2e/standing ./e2e/reuse \
+LONGEST_SUITES := ./e2e/cluster ./e2e/regions ./e2e/upgrade ./e2e/operations ./e2e/tasks ./e2e/standing ./e2e/reuse \
                  ./e2e/nodes ./e2e/resume ./e2e/remote ./e2e/ssh ./e2e/results ./e2e/inputs \
                  ./e2e/jobs ./e2e/buckets ./e2e/containers ./e2e/pipelines ./drivers/containerd ./e2e/pools ./e2e/python
 SYSTEM_SUITES  = $(LONGEST_SUITES) $(filter-out $(BASIC_SUITES) $(LONGEST_SUITES),$(filter ./e2e/% ./server/simtest%,$(PACKAGES)))
+# The browser gets the machine to itself: its tests make thousands of round trips, each of which waits for a busy core.
+PAGE_SUITE     := ./e2e/page
+SHARING_SUITES = $(filter-out $(PAGE_SUITE),$(SYSTEM_SUITES))
 skip_slow      = -skip $(shell awk '$$1 == "$(1)" { gsub("/", "$$/^", $$3); print "^" $$3 "$$" }' e2e/slow-tests | paste -sd '|' -)
 UNIT_TESTS     = ./command ./agent/httpapi ./drivers/wasm ./server $(filter-out $(SYSTEM_SUITES) ./e2e/%,$(PACKAGES))
 PACKAGES       = $(patsubst $(MODULE)%,.%,$(shell $(GO) list -tags $(TAGS) ./...))
@@ -93,7 +96,8 @@ test: $(TOOLS)/gotestsum $(if $(COMPLETE),test-tools) ## run the unit tests, a c
 	  "$(UNIT_FLAGS) $(call skip_slow,unit)" "$(UNIT_TESTS)" "$(BASIC_FLAGS) $(call skip_slow,basic)" "$(BASIC_SUITES)"
 
 test-system: system-tools ## test jobs, the page, containers, faults, regions, SSH, Slurm, buckets, Python, the manual and the last upgrade; uses sudo
-	@$(AS_ROOT) SHEAF_TEST_RELEASES=last $(RUN_TESTS) "$(SUITE_FLAGS) $(call skip_slow,system)" "$(SYSTEM_SUITES)"
+	@$(AS_ROOT) SHEAF_TEST_RELEASES=last $(RUN_TESTS) "$(SUITE_FLAGS) $(call skip_slow,system)" "$(SHARING_SUITES)" \
+	  "$(SUITE_FLAGS) $(call skip_slow,system)" "$(PAGE_SUITE)"
 
 test-launchers: system-tools ## run the README's job with Podman and Apptainer; needs micromamba, and uses sudo
 	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS='podman apptainer' e2e/pools/with-conda apptainer 'apptainer podman' \
@@ -104,7 +108,7 @@ test-consensus: system-tools ## test server/consensus with the race detector
 
 test-all: system-tools ## run both, all slow tests, and the upgrades from every release; uses sudo
 	@$(AS_ROOT) $(RUN_TESTS) "$(UNIT_FLAGS)" "$(UNIT_TESTS)" "$(BASIC_FLAGS)" "$(BASIC_SUITES)" \
-	  "$(SUITE_FLAGS)" "$(SYSTEM_SUITES)"
+	  "$(SUITE_FLAGS)" "$(SHARING_SUITES)" "$(SUITE_FLAGS)" "$(PAGE_SUITE)"
 
 test-suites: system-tools ## run all tests of some packages, as in SUITES='./e2e/ssh ./e2e/resume'; uses sudo
 	@$(AS_ROOT) $(RUN_TESTS) "$(SUITE_FLAGS)" "$(or $(SUITES),$(error name the packages with SUITES=))"

@@ -165,7 +165,7 @@ func TestExamplesAreAsTyped(t *testing.T) {
 // TestGuidesBeginWithExamples: the first section of a guide that has any blocks has an example with its output.
 func TestGuidesBeginWithExamples(t *testing.T) {
 	for _, file := range current.pages(t) {
-		if !isGuide(t, file) || slices.Contains([]string{"recipes", "other-tools"}, machineName(file)) { // these are collections
+		if !isGuide(t, file) || machineName(file) == "troubleshooting" { // a table of messages
 			continue
 		}
 		blocks, _ := readPage(t, file)

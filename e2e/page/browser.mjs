@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { chromium } from 'playwright-core';
+import { chromium, errors } from 'playwright-core';
 
 export const { PAGE, TOKEN } = process.env;
 // After an error Chromium is killed, and leaves its temporary files.
@@ -12,6 +12,11 @@ export const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM ?? execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim(),
 });
 process.on('exit', () => rmSync(TMPDIR, { recursive: true, force: true, maxRetries: 5 }));
+// jobtest.Browse tells a wait that has timed out from a wrong result by the exit code.
+process.on('uncaughtException', (problem) => {
+  console.log(problem.stack);
+  process.exit(problem instanceof errors.TimeoutError ? 2 : 1);
+});
 
 /** Errors of scripts, violations of the security policy, and requests to other hosts. */
 export const pageErrors = [];

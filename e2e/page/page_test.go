@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -34,15 +33,8 @@ func TestPage(t *testing.T) {
 	fixed := filepath.Join(t.TempDir(), "fixed")
 	createPageRuns(c, fixed)
 
-	cmd := exec.CommandContext(t.Context(), "node", "tour.mjs")
-	cmd.Env = append(os.Environ(), "AGENT="+harness.Binary, "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token, "FIXED="+fixed,
-		"READER="+token("default", "read"), "MEMBER="+token("lab", "write"),
-		"PICTURES="+os.Getenv("SHEAF_PICTURES"), "SCREENSHOTS="+os.Getenv("SHEAF_LOOKS"))
-	out, err := cmd.CombinedOutput()
-	t.Log(strings.TrimSpace(string(out)))
-	if err != nil {
-		t.Error(err)
-	}
+	jobtest.Browse(t, "tour.mjs", "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token, "FIXED="+fixed,
+		"READER="+token("default", "read"), "MEMBER="+token("lab", "write"), "PICTURES="+os.Getenv("SHEAF_PICTURES"))
 }
 
 // createPageRuns creates the runs and standing jobs that the tour visits. Some fail until the file fixed exists.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -110,12 +111,8 @@ func TestSignIn(t *testing.T) {
 		return strings.Contains(user.Run("job", "list", "-namespace", "lab").Stderr, "the token expired at")
 	})
 
-	cmd = exec.CommandContext(t.Context(), "node", "sign_in.mjs") // it replaces the expired token, and rotates the key
-	cmd.Env = append(append(os.Environ(), user.Env...), "AGENT="+harness.Binary, "PAGE="+c.Clients[0].Address, "ISSUER="+issuer, "TOKEN=",
-		"SCREENSHOTS="+os.Getenv("SHEAF_LOOKS"))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	// It replaces the expired token, and rotates the key.
+	jobtest.Browse(t, "sign_in.mjs", append(slices.Clone(user.Env), "PAGE="+c.Clients[0].Address, "ISSUER="+issuer, "TOKEN=")...)
 	if _, err := login(requestJWT(t, issuer, "ci", "urn:sheaf", 600), "-q").Output(); err != nil {
 		t.Errorf("with the new key: %v", err)
 	}

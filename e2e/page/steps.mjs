@@ -16,9 +16,8 @@ export const link = (within, name) => within.getByRole('link', { name, exact: tr
 export const dialog = (page) => page.getByRole('dialog').last();
 export const row = (page, text) => page.getByRole('row').filter({ hasText: text }).first();
 
-/** Runs the steps whose names match STEPS, each in new profiles, and exits. */
+/** Runs the steps whose names match STEPS, each in new profiles, until one fails: later ones build on it. */
 export async function runSteps(steps) {
-  let failed = 0;
   for (const [name, step] of Object.entries(steps).filter(([title]) => new RegExp(STEPS).test(title))) {
     const began = Date.now();
     try {
@@ -26,13 +25,12 @@ export async function runSteps(steps) {
       assert.deepEqual(pageErrors, [], 'no script errors or foreign requests');
       console.log(`ok   ${name} (${Date.now() - began} ms)`);
     } catch (problem) {
-      failed++;
       const shown = await browser.contexts().at(-1)?.pages()[0]?.locator('body').innerText() ?? '';
-      console.log(`FAIL ${name}: ${problem.stack}\n${pageErrors.join('\n')}\nThe page ends with: ${shown.replace(/\s+/g, ' ').slice(-700)}`);
+      console.log(`FAIL ${name}\n${pageErrors.join('\n')}\nThe page ends with: ${shown.replace(/\s+/g, ' ').slice(-700)}`);
+      throw problem;
     }
-    pageErrors.length = 0;
     for (const context of browser.contexts()) await context.close();
   }
   await browser.close();
-  process.exit(failed ? 1 : 0);
+  process.exit(0);
 }

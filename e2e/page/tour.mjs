@@ -319,7 +319,7 @@ const steps = {
     await press(button(page, 'Show all'));
     await press(button(page, 'Next page'));
     await button(page, '99').waitFor();
-    await waitForText(row(page, '99'), '/photos/IMG_0099.heic');
+    await waitForText(page.getByRole('row').filter({ has: button(page, '99') }), '/photos/IMG_0099.heic');
     await page.keyboard.press('f');
     await button(page, '99').waitFor({ state: 'detached' });
     await press(button(page, '41'));

@@ -6,9 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
@@ -32,12 +30,6 @@ func TestPageTellsTheTruth(t *testing.T) {
 	}))
 	defer faults.Close()
 
-	cmd := exec.CommandContext(t.Context(), "node", "truth.mjs")
-	cmd.Env = append(os.Environ(), "AGENT="+harness.Binary, "PAGE="+c.Clients[0].Address, "TOKEN="+c.Token, "DIR="+dir,
+	jobtest.Browse(t, "truth.mjs", "PAGE="+c.Clients[0].Address, "TOKEN="+c.Token, "DIR="+dir,
 		"IMAGE=docker-archive:"+image, "FAULTS="+faults.URL, "TIMEOUT="+cmp.Or(os.Getenv("TIMEOUT"), "90000"))
-	out, err := cmd.CombinedOutput()
-	t.Log(strings.TrimSpace(string(out)))
-	if err != nil {
-		t.Error(err)
-	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/jobtest"
 	"github.com/sheaf-run/agent/e2e/rig/s3test"
 	"github.com/sheaf-run/agent/e2e/rig/sshtest"
 )
@@ -139,11 +140,7 @@ func TestSilentPeers(t *testing.T) {
 			})
 		},
 		"page": func(t *testing.T) {
-			cmd := exec.CommandContext(t.Context(), "node", "../page/silence.mjs")
-			cmd.Env = append(os.Environ(), "PAGE="+through(t, "GET /v1/jobs?", 0), "TIMEOUT=180000")
-			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("got %v and\n%s\nwant the list of runs", err, out)
-			}
+			jobtest.Browse(t, "silence.mjs", "PAGE="+through(t, "GET /v1/jobs?", 0), "TIMEOUT=180000")
 		},
 	} {
 		all.Go(func() { t.Run(kind, check) })

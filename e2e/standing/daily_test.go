@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -166,10 +164,5 @@ func (p dailyPipeline) checkFailedDays() {
 	if got := p.run("standing", "list"); strings.Count(got, "blocked") != 1 {
 		t.Errorf("got the list\n%s\nwant one blocked job", got)
 	}
-	browser := exec.CommandContext(t.Context(), "node", "../page/daily.mjs")
-	browser.Env = append(os.Environ(), "PAGE="+p.Servers[0].Address, "SCREENSHOTS="+os.Getenv("SHEAF_LOOKS"),
-		fmt.Sprint("TIMEOUT=", harness.Timeout.Milliseconds()))
-	if out, err := browser.CombinedOutput(); err != nil {
-		t.Errorf("the web page: %v\n%s", err, out)
-	}
+	jobtest.Browse(t, "daily.mjs", "PAGE="+p.Servers[0].Address, fmt.Sprint("TIMEOUT=", harness.Timeout.Milliseconds()))
 }

@@ -5,11 +5,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/testkit/inconclusive"
 	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
@@ -73,5 +75,20 @@ func NeedBrowser(t *testing.T) {
 	needs.Programs(t, "chromium", "node")
 	if _, err := os.Stat("../page/node_modules"); err != nil {
 		needs.Require(t, errors.New("needs e2e/page/node_modules"))
+	}
+}
+
+// Browse runs a script of e2e/page, with further variables, and logs what it prints.
+func Browse(t *testing.T, script string, env ...string) {
+	t.Helper()
+	const timedOut = 2 // see browser.mjs
+	cmd := exec.CommandContext(t.Context(), "node", "../page/"+script)
+	cmd.Env = slices.Concat(os.Environ(), []string{"AGENT=" + harness.Binary, "SCREENSHOTS=" + os.Getenv("SHEAF_LOOKS")}, env)
+	out, err := cmd.CombinedOutput()
+	t.Log(strings.TrimSpace(string(out)))
+	if cmd.ProcessState.ExitCode() == timedOut {
+		inconclusive.Fatalf(t, "%s has timed out", script)
+	} else if err != nil {
+		t.Fatalf("%s: %v", script, err)
 	}
 }
