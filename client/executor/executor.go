@@ -92,7 +92,11 @@ func New(config Config) *Executor {
 	e.Holder = holder.New(l, link, cfg.Store, e.Deleter, cfg.Space, e.deliverer.unplaced)
 	if cfg.Transient {
 		runStore := func(r *execution.Run) *store.Run { return runState(r).store }
-		e.results = push.New(l, link, push.Config{Store: runStore, Peer: cfg.Peer, Disk: cfg.Resources.Disk, Discard: e.deliverer.discard})
+		keep := func(ctx context.Context, namespace, url string, r *execution.Result) error {
+			return cfg.Sources.For(namespace).Keep(ctx, url, int(r.Partition), r.Attempt, r.Digest[:])
+		}
+		e.results = push.New(l, link,
+			push.Config{Store: runStore, Peer: cfg.Peer, Keep: keep, Disk: cfg.Resources.Disk, Discard: e.deliverer.discard})
 	}
 
 	e.logs = &taskLogs{loop: l, link: link, stopsOnFullDisk: cfg.Link.StopsOnFullDisk}

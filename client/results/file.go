@@ -71,6 +71,9 @@ type pageCache struct {
 
 // locate returns the location of a partition's output. With refresh it queries the servers even if the location is cached.
 func (x *result) locate(ctx context.Context, partition int, refresh bool) (location, error) {
+	if x.fixed != nil {
+		return *x.fixed, nil
+	}
 	x.pages.mu.Lock()
 	defer x.pages.mu.Unlock()
 	x.pages.list = slices.DeleteFunc(x.pages.list, func(p page) bool {

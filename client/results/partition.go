@@ -18,7 +18,19 @@ import (
 func (r *Reader) OpenPartition(rawURL string, partition int) source.Source {
 	run, name, _ := sheaf.CutResult(rawURL)
 	x := &result{reader: r, run: sheaf.RunID(run), output: name, isSingle: true}
-	return merged.New(merged.Config{Output: name, Open: x.open, Lines: func(ctx context.Context) ([]byte, error) {
+	return x.partitionSource(partition)
+}
+
+// OpenAttempt is like OpenPartition for an attempt on this node, which need not be committed yet.
+func (r *Reader) OpenAttempt(rawURL string, partition int, attempt uint32, digest []byte) source.Source {
+	run, name, _ := sheaf.CutResult(rawURL)
+	x := &result{reader: r, run: sheaf.RunID(run), output: name}
+	x.fixed = &location{node: r.Node, run: x.run, partition: partition, attempt: attempt, digest: digest}
+	return x.partitionSource(partition)
+}
+
+func (x *result) partitionSource(partition int) source.Source {
+	return merged.New(merged.Config{Output: x.output, Open: x.open, Lines: func(ctx context.Context) ([]byte, error) {
 		return withRetry(ctx, func(refresh bool) ([]byte, error) { return x.partitionLines(ctx, partition, refresh) })
 	}})
 }

@@ -65,7 +65,8 @@ type result struct {
 	reader   *Reader
 	run      sheaf.RunID
 	output   string
-	isSingle bool // only one partition is read
+	isSingle bool      // only one partition is read
+	fixed    *location // if set, the servers are not asked
 	pages    pageCache
 	activity swarm.Activity
 }

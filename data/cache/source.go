@@ -87,6 +87,23 @@ func (s *Source) Fetch(ctx context.Context, rel, identity string) (host string, 
 	return s.get(ctx, rel, &e, f, f.Check)
 }
 
+// FetchAll fetches each file of the source, for later calls of Fetch.
+func (s *Source) FetchAll(ctx context.Context) error {
+	return s.List(ctx, source.Scope{}, func(entries []sheaf.Entry) error {
+		for _, e := range entries {
+			if e.Kind != sheaf.EntryFile {
+				continue
+			}
+			_, release, err := s.Fetch(ctx, e.Path, e.Identity())
+			if err != nil {
+				return err
+			}
+			release()
+		}
+		return nil
+	})
+}
+
 func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Reader,
 	check func() error) (host string, release func(), err error) {
 	location := s.URL + "\x00" + rel

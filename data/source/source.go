@@ -132,6 +132,8 @@ type Config struct {
 
 	// Partition opens what one partition has committed to the output at a job:// URL, also while its run continues. It need not be closed.
 	Partition func(rawURL string, partition int) Source
+	// Keep copies what an attempt on this node has written to such an output into the cache, where Partition finds it.
+	Keep func(ctx context.Context, rawURL string, partition int, attempt uint32, digest []byte) error
 
 	// TaskEnv has the variables that exec tasks inherit on this node, as NAME=value. They say where a task's programs are.
 	TaskEnv []string

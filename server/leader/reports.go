@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -118,6 +119,18 @@ func (t *Term) DiskPressure(node sheaf.NodeID, c *wire.Crowded) {
 func (t *Term) Locality(seal *wire.ManifestSeal, l *wire.Locality) {
 	t.Evaluator.SetLocality(seal, l)
 	t.liveRun(sheaf.RunID(seal.GetRun()))
+}
+
+// Pushes implements rpc.Observer.
+func (t *Term) Pushes(snap *state.Snapshot, node *state.Node, r *state.Run, e *wire.Executions) (keep []string) {
+	for _, id := range r.Dependents {
+		if down := snap.Run(id); down != nil && e.Kind == wire.Kind_KIND_PARTITION && slices.Contains(down.Stage.Upstream, r.ID) {
+			keep = append(keep, t.Evaluator.NoteExecutor(snap, down, node, e)...)
+			t.liveRun(id)
+		}
+	}
+	slices.Sort(keep)
+	return slices.Compact(keep)
 }
 
 // MergeReport implements rpc.Observer.

@@ -77,7 +77,8 @@ func (s *Service) findHolder(ctx context.Context, req *wire.FindHolderRequest) (
 		task = &r.Job.Reduce.Task
 	}
 	_, isDelivered := delivery.ForJob(r.Job)
-	return &wire.FindHolderResponse{Valid: valid, Holder: string(holder.ID), Token: h.tokens.Sign(&wire.DataClaims{
+	keep := h.Observer.Pushes(snap, n, r, valid)
+	return &wire.FindHolderResponse{Valid: valid, Holder: string(holder.ID), Keep: keep, Token: h.tokens.Sign(&wire.DataClaims{
 		Run: e.Run, Holder: string(n.ID), HolderName: n.Name, Outputs: valid, ExpiresMs: h.NowMs() + datatoken.Lifetime.Milliseconds(),
 		Push: true, PushBytes: int64(task.Resources.LimitsOn(n.Resources).Disk),
 		Bucket: delivery.Bucket(r.Job), Delivered: isDelivered,

@@ -41,6 +41,8 @@ type Observer interface {
 	DiskPressure(node sheaf.NodeID, c *wire.Crowded)
 	// Locality reports where the partitions of a split would best run, before its seal is logged. l may be nil.
 	Locality(seal *wire.ManifestSeal, l *wire.Locality)
+	// Pushes reports the partitions that a transient node is about to push, and returns the URLs of the outputs that it should keep.
+	Pushes(snap *state.Snapshot, node *state.Node, r *state.Run, e *wire.Executions) (keep []string)
 	// MergeReport reports the nodes that delay a merge or a reduce.
 	MergeReport(r *state.Run, report *wire.MergeReport)
 }

@@ -20,9 +20,10 @@ const findTimeout = 30 * time.Second
 
 // batch is one push. It runs off the loop, and owns its results until it has ended.
 type batch struct {
-	results []*execution.Result
-	store   *store.Run
-	avoid   []string // holders that have failed lately
+	results   []*execution.Result
+	store     *store.Run
+	namespace string
+	avoid     []string // holders that have failed lately
 
 	holder      string
 	decided     []*execution.Result // the log has decided on them
@@ -47,6 +48,7 @@ func (p *Pusher) push(ctx context.Context, b *batch) error {
 	if len(valid) == 0 {
 		return nil
 	}
+	p.keep(ctx, b.namespace, found.Keep, valid)
 	b.holder = found.Holder
 	peer, done, err := p.cfg.Peer(sheaf.NodeID(found.Holder))
 	if err != nil {
@@ -75,6 +77,20 @@ func (p *Pusher) push(ctx context.Context, b *batch) error {
 		return errors.New(cmp.Or(reply.Error, "it is being drained"))
 	}
 	return nil
+}
+
+// keep saves the next stage the way back from the holder. It comes before the push, whose commit starts that stage.
+func (p *Pusher) keep(ctx context.Context, namespace string, urls []string, results []*execution.Result) {
+	for _, r := range results {
+		if r.Outcome != sheaf.OutcomeSucceeded || r.Bytes > int64(p.cfg.Disk)/4 { // a copy must not fill the disk
+			continue
+		}
+		for _, url := range urls {
+			if err := p.cfg.Keep(ctx, namespace, url, r); err != nil {
+				p.loop.Log.Debug("cannot keep an output for the next stage", "output", url, "error", err)
+			}
+		}
+	}
 }
 
 func (p *Pusher) findHolder(ctx context.Context, b *batch) (*wire.FindHolderResponse, error) {

@@ -3,6 +3,7 @@ package push
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -40,6 +41,8 @@ type Config struct {
 	Store func(*execution.Run) *store.Run
 	// Peer connects to the service of another node.
 	Peer func(sheaf.NodeID) (client wire.NodesClient, done func(), err error)
+	// Keep puts the files that a result has in the output at a URL into the cache. It is called off the loop.
+	Keep func(ctx context.Context, namespace, url string, r *execution.Result) error
 	// Disk is the size of the node's disk.
 	Disk sheaf.Size
 	// Discard gets the results that the log has certainly not committed.
@@ -108,7 +111,8 @@ func (p *Pusher) startPushes() {
 	for len(p.queue) > 0 && p.inFlight < maxPushes && !p.paused {
 		maps.DeleteFunc(p.failed, func(_ string, at time.Time) bool { return p.loop.Now.Sub(at) > avoidHolder })
 		results := p.nextBatch()
-		b := &batch{results: results, store: p.cfg.Store(results[0].Run), avoid: slices.Collect(maps.Keys(p.failed))}
+		b := &batch{results: results, store: p.cfg.Store(results[0].Run), namespace: results[0].Run.Namespace,
+			avoid: slices.Collect(maps.Keys(p.failed))}
 		p.inFlight++
 		p.loop.Go(func() {
 			err := p.push(p.loop.Context(), b)

@@ -5524,6 +5524,7 @@ type FindHolderResponse struct {
 	Valid         *Executions            `protobuf:"bytes,1,opt,name=valid,proto3" json:"valid,omitempty"` // the others need no push: the log has decided on them. If there are none, nothing else is set
 	Holder        string                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`
 	Token         []byte                 `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"` // a data token to push the valid ones
+	Keep          []string               `protobuf:"bytes,4,rep,name=keep,proto3" json:"keep,omitempty"`   // URLs of the run's outputs that later stages may read on the same node, which puts them into its cache
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5575,6 +5576,13 @@ func (x *FindHolderResponse) GetHolder() string {
 func (x *FindHolderResponse) GetToken() []byte {
 	if x != nil {
 		return x.Token
+	}
+	return nil
+}
+
+func (x *FindHolderResponse) GetKeep() []string {
+	if x != nil {
+		return x.Keep
 	}
 	return nil
 }
@@ -10404,11 +10412,12 @@ const file_wire_proto_rawDesc = "" +
 	"\x05ended\x18\x03 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\x05ended\x12\x14\n" +
 	"\x05avoid\x18\x04 \x03(\tR\x05avoid\x12\x1f\n" +
 	"\vhas_objects\x18\x05 \x01(\bR\n" +
-	"hasObjects\"s\n" +
+	"hasObjects\"\x87\x01\n" +
 	"\x12FindHolderResponse\x12/\n" +
 	"\x05valid\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\x05valid\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\tR\x06holder\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\fR\x05token\"u\n" +
+	"\x05token\x18\x03 \x01(\fR\x05token\x12\x12\n" +
+	"\x04keep\x18\x04 \x03(\tR\x04keep\"u\n" +
 	"\x15FindCheckpointRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1c\n" +

@@ -66,6 +66,7 @@ type Evaluator struct {
 	shortages  shortageCache
 	solo       soloNodes
 	localities sync.Map // *scheduler.Locality by run
+	executors  sync.Map // *executors by downstream run
 	withheld   sync.Map // its keys are the runs of which nothing is placed at present; see [Reclaimer.Recall]
 }
 
@@ -235,7 +236,11 @@ func (e *Evaluator) request(
 		if r.Nodes != nil {
 			return e.opsRequest(snap, r, limit, nowMs), kind, true
 		}
-		listReady(snap, r, &req, locality, need.Ready, limit, nowMs)
+		if r.IsDownstream() {
+			e.listDownstream(snap, r, &req, need.Ready, limit, nowMs)
+		} else {
+			listReady(snap, r, &req, locality, need.Ready, limit, nowMs)
+		}
 	default:
 		return req, kind, false
 	}

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -21,7 +22,7 @@ func (e *Evaluator) SetLocality(seal *wire.ManifestSeal, l *wire.Locality) {
 	}
 	column := l.GetPartitions()
 	if r.Spread != nil || r.Share != nil || len(column) == 0 || int(slices.Max(column)) > len(l.GetNodes()) {
-		e.Forget(r.ID)
+		e.localities.Delete(r.ID)
 		return
 	}
 	locality := &scheduler.Locality{Column: column}
@@ -32,7 +33,10 @@ func (e *Evaluator) SetLocality(seal *wire.ManifestSeal, l *wire.Locality) {
 }
 
 // Forget drops the preferences of a run.
-func (e *Evaluator) Forget(run sheaf.RunID) { e.localities.Delete(run) }
+func (e *Evaluator) Forget(run sheaf.RunID) {
+	e.localities.Delete(run)
+	e.executors.Delete(run)
+}
 
 // locality returns the preferences of a run, or nil. Only the one evaluation of the run that the broker allows may use them.
 func (e *Evaluator) locality(r *state.Run) *scheduler.Locality {
@@ -45,10 +49,6 @@ func (e *Evaluator) locality(r *state.Run) *scheduler.Locality {
 
 // listReady sets the partitions of a request: at most limit of the run's pending ones.
 func listReady(snap *state.Snapshot, r *state.Run, req *scheduler.Request, l *scheduler.Locality, pending, limit int, nowMs int64) {
-	if r.IsDownstream() {
-		listDownstream(snap, r, req, pending, limit, nowMs)
-		return
-	}
 	req.Ready = largestUnplaced(r, limit)
 	if l != nil {
 		req.Local = &scheduler.LocalRequest{
@@ -68,8 +68,8 @@ func listReady(snap *state.Snapshot, r *state.Run, req *scheduler.Request, l *sc
 	req.Retries = retries(snap, r, req.Ready)
 }
 
-// listDownstream is listReady for a downstream run. Each partition prefers the node that stores its first input.
-func listDownstream(snap *state.Snapshot, r *state.Run, req *scheduler.Request, pending, limit int, nowMs int64) {
+// listDownstream is listReady for a downstream run. Each partition prefers the node that has its first input.
+func (e *Evaluator) listDownstream(snap *state.Snapshot, r *state.Run, req *scheduler.Request, pending, limit int, nowMs int64) {
 	req.Ready = r.Ready(nowMs, 0, min(limit, maxLocalReady))
 	req.Retries = retries(snap, r, req.Ready)
 	l, values, upstream := &scheduler.Locality{Listed: map[int]uint32{}}, map[uint32]uint32{}, snap.Upstream(r.Stage.Upstream)
@@ -79,11 +79,12 @@ func listDownstream(snap *state.Snapshot, r *state.Run, req *scheduler.Request, 
 			if !ok {
 				continue
 			}
-			if values[m.Row.Node] == 0 {
-				l.Nodes = append(l.Nodes, nodeID(snap, m.Row.Node))
-				values[m.Row.Node] = uint32(len(l.Nodes))
+			node := cmp.Or(e.executor(r.ID, p), m.Row.Node)
+			if values[node] == 0 {
+				l.Nodes = append(l.Nodes, nodeID(snap, node))
+				values[node] = uint32(len(l.Nodes))
 			}
-			l.Listed[p] = values[m.Row.Node]
+			l.Listed[p] = values[node]
 		}
 	}
 	req.Local = &scheduler.LocalRequest{Locality: l, Pending: pending, IsFresh: r.Partitions.IsFresh, OnlyListed: true}
