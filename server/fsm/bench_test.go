@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/sheaf-run/agent/internal/level"
@@ -164,5 +165,34 @@ func BenchmarkSwap(b *testing.B) {
 		}
 		register(lost.ID)
 		b.StartTimer()
+	}
+}
+
+// BenchmarkCommitUpstream commits 1,000 partitions, which releases those of one downstream run.
+func BenchmarkCommitUpstream(b *testing.B) {
+	const total, batch = 200_000, 1000
+	var w *stageWorld
+	for next := total; b.Loop(); next += batch {
+		b.StopTimer()
+		if next == total {
+			w, next = &stageWorld{script: newScript(b), shape: [][]int{nil, {0}}}, 0
+			w.line(fmt.Sprint("level ", level.Samples))
+			w.line("node n1")
+			w.line("joined n1")
+			w.submit()
+			for _, run := range []string{"s0-0", "s1-0"} {
+				for _, line := range []string{"split %s n1", "chunk %s n1 1 0 0 200000", "seal %s n1 1 1 200000", "adopt %s 1"} {
+					w.line(fmt.Sprintf(line, run))
+				}
+			}
+			w.line(fmt.Sprint("place s0-0 n1 0-", total-1))
+		}
+		results := commitBatch(batch, next)
+		results.Run, results.Content = "s0-0", slices.Repeat([]uint64{7}, batch)
+		command := fsm.NewCommand(&fsm.CommitPartitions{Results: []*wire.Results{results}})
+		b.StartTimer()
+		if w.apply(command); w.run(1).Row(next).State != sheaf.PartitionPending {
+			b.Fatalf("got %+v downstream, want a pending partition", w.run(1).Row(next))
+		}
 	}
 }

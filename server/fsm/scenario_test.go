@@ -220,7 +220,7 @@ func (s *script) show(id string) string {
 }
 
 // jobJSON writes a job as text rather than through sheaf.Job, so that the golden log does not change with that type.
-func jobJSON(t *testing.T, options []string) []byte {
+func jobJSON(t testing.TB, options []string) []byte {
 	t.Helper()
 	retry := map[string]any{"attempts": 3, "delay": "0s", "backoff": sheaf.BackoffExponential, "max_delay": "1m", "other_node": true}
 	failure := map[string]any{"tolerate": 0}
@@ -347,7 +347,7 @@ func (s *script) conflict(f []string) *fsm.NoteConflict {
 }
 
 // adoption reads "adopt R 1 A:0-2=4 B:3=0".
-func adoption(t *testing.T, f []string) *fsm.AdoptOutputs {
+func adoption(t testing.TB, f []string) *fsm.AdoptOutputs {
 	c := &fsm.AdoptOutputs{Run: f[1], SplitAttempt: number(f[2]), Done: true}
 	for _, x := range f[3:] {
 		if x == "more" {
@@ -378,7 +378,7 @@ func chunkData(s, fallback string) []byte {
 	return []byte(s)
 }
 
-func ranges(t *testing.T, s string) (first, count []uint32) {
+func ranges(t testing.TB, s string) (first, count []uint32) {
 	t.Helper()
 	r, err := sheaf.ParseRanges(s)
 	if err != nil {

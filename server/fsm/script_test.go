@@ -60,14 +60,14 @@ import (
 //	upload … · uploads                               see script.upload
 //	time +1s · show R · nodes · settings · access · schedules
 type script struct {
-	t     *testing.T
+	t     testing.TB
 	m     *fsm.Machine
 	index uint64
 	ms    int64
 	entry func([]byte) // if set, it is called with every entry of the log
 }
 
-func newScript(t *testing.T) *script {
+func newScript(t testing.TB) *script {
 	return &script{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), ms: 1_000_000}
 }
 

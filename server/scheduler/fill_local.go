@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"math"
+	"slices"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -15,6 +16,8 @@ type LocalRequest struct {
 	Pending int
 	// OnlyListed forbids placing other fresh partitions instead of those in Request.Ready.
 	OnlyListed bool
+	// Overtakes means that nodes start these partitions before other queued work, as for a later stage of a pipeline.
+	Overtakes bool
 }
 
 // localFill is one plan for a run with preferences.
@@ -47,10 +50,14 @@ func fillLocal(r *Request, candidates []candidate) (unplaced int) {
 	}
 
 	// An even share would give most nodes nothing of a small run, although they have the inputs and idle slots.
+	free := func(c candidate) int { return countAtLevel(&c, 1-c.preference+1e-9) }
 	left := f.left
+	ignoresQueues := r.Local.Overtakes && !slices.ContainsFunc(candidates, func(c candidate) bool { return free(c) > 0 })
 	for i := range candidates {
 		if c := &candidates[i]; c.preference >= best-localityWeight { // affinities and guarantees count more
-			c.quota = min(left, c.spare(), countAtLevel(c, 1-c.preference+1e-9))
+			if c.quota = min(left, c.spare()); !ignoresQueues {
+				c.quota = min(c.quota, free(*c))
+			}
 			f.assignOwn(c)
 			left -= c.placed
 		}

@@ -110,3 +110,14 @@ func TestUnreachableNodes(t *testing.T) {
 		}
 	}
 }
+
+// TestLaterStageOvertakes: the queues of earlier stages sent a third of the partitions to nodes that were no less busy.
+func TestLaterStageOvertakes(t *testing.T) {
+	for otherLoad, want := range map[float64]string{1: "[{1 1 0-1}]", 0: "[{2 1 0-1}]"} {
+		r := localRequest(2, 1, 1)
+		r.Local.Overtakes, r.Nodes[0].Load, r.Nodes[1].Load = true, 2, otherLoad
+		if got := fmt.Sprint(scheduler.Schedule(r).Placements); got != want {
+			t.Errorf("with a load of %v on the other node: got %s, want %s", otherLoad, got, want)
+		}
+	}
+}

@@ -87,7 +87,7 @@ func (e *Evaluator) listDownstream(snap *state.Snapshot, r *state.Run, req *sche
 			l.Listed[p] = values[node]
 		}
 	}
-	req.Local = &scheduler.LocalRequest{Locality: l, Pending: pending, IsFresh: r.Partitions.IsFresh, OnlyListed: true}
+	req.Local = &scheduler.LocalRequest{Locality: l, Pending: pending, IsFresh: r.Partitions.IsFresh, OnlyListed: true, Overtakes: true}
 }
 
 // readyAfterFailure returns the partitions of a run's failure groups that may be placed again.
