@@ -225,9 +225,13 @@ func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string
 // printLogs prints the warnings that follow from the traces of a run. If the run has succeeded, it also prints the stdout of its
 // partitions in order, and the stderr of those that were not reused.
 func (p *Pipeline) printLogs(ctx context.Context, s sheaf.RunSummary) error {
-	defer p.Missed.report(s.ID).print(p.UI)
+	report := p.Missed.report(s.ID)
+	defer report.print(p.UI)
 	if s.Status != sheaf.RunSucceeded {
 		return nil // the summary has the failure
+	}
+	if report != nil && report.isSilent { // a second pass would be a third of an unchanged run
+		return progress.PrintReduce(ctx, p.UI, p.Client, s)
 	}
 	reused := make([]bool, s.Partitions.Total)
 	label := sync.OnceFunc(func() {

@@ -14,9 +14,10 @@ import (
 
 // traceReport has what follows from the traces of a run's partitions.
 type traceReport struct {
-	job    *sheaf.Job
-	missed *flagjob.Missed
-	gap    string // why the first task that ran without a trace has none
+	job      *sheaf.Job
+	missed   *flagjob.Missed
+	gap      string // why the first task that ran without a trace has none
+	isSilent bool   // all partitions were read, and none has a log to print
 }
 
 // readTraces returns the report of a run that has ended.
@@ -26,10 +27,14 @@ func (p *Pipeline) readTraces(ctx context.Context, job *sheaf.Job, s sheaf.RunSu
 	if !hasEndedTasks || !deps.FindsMisses(job) {
 		return r, nil
 	}
+	r.isSilent = true
 	return r, p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: true}, r.add)
 }
 
 func (r *traceReport) add(e api.Ended) error {
+	if e.More || len(e.Stdout) > 0 || len(e.Stderr) > 0 && e.State != sheaf.PartitionReused {
+		r.isSilent = false
+	}
 	if trace, err := deps.Decode(e.Trace); err == nil { // otherwise the partition has no trace
 		if e.State != sheaf.PartitionReused {
 			r.gap = cmp.Or(r.gap, trace.Warning())
