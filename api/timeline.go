@@ -11,11 +11,12 @@ import (
 // Timeline shows when and where a run's partitions ran. It covers the latest attempt of each ended partition, by the clock
 // of its node, and the running ones, by the leader's. Small runs list every attempt; larger runs have counts per time bucket.
 type Timeline struct {
-	Start    *time.Time     `json:"start,omitempty"` // of the first attempt; absent until one has started
-	End      *time.Time     `json:"end,omitempty"`   // of the last
-	BucketMs int64          `json:"bucket_ms"`       // length of a bucket; 0 if lanes list their attempts
-	Lanes    []TimelineLane `json:"lanes"`           // by name of the node
-	Others   int            `json:"others"`          // attempts on nodes beyond the maximum number of lanes
+	Start    *time.Time     `json:"start,omitempty"`   // of the first attempt; absent until one has started
+	End      *time.Time     `json:"end,omitempty"`     // of the last
+	BucketMs int64          `json:"bucket_ms"`         // length of a bucket; 0 if lanes list their attempts
+	Lanes    []TimelineLane `json:"lanes"`             // by name of the node
+	Others   int            `json:"others"`            // attempts on nodes beyond the maximum number of lanes
+	Earlier  int            `json:"earlier,omitempty"` // with earlier: how many attempts are not the latest of their partition
 	// SlowMs is three times the median duration, which is estimated for large runs, and at least a second.
 	SlowMs   int64 `json:"slow_ms,omitempty"`
 	MedianMs int64 `json:"median_ms,omitempty"` // the median duration of the ended attempts

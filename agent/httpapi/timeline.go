@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
@@ -25,36 +26,80 @@ const (
 	slowFactor         = 3      // times the median
 	minSlowMs          = 1000   // below that, nobody waits for a straggler
 	maxPeriods         = 60     // of the throughput
+	maxEarlierRequests = 128    // to nodes, for one timeline
 	endsPerPeriod      = 3      // at least, on average, so that a small run's throughput is not noise
 )
 
 func (a *API) timeline(ctx context.Context, in *struct {
 	RunParams
 	ReadParams
-	Exact int  `query:"exact" minimum:"0" maximum:"20000" doc:"list each attempt if the run has at most this many; default: 2000"`
-	Fold  bool `query:"fold" doc:"leave out the periods in which nothing ran, and list them in idle"`
+	Exact   int  `query:"exact" minimum:"0" maximum:"20000" doc:"list each attempt if the run has at most this many; default: 2000"`
+	Fold    bool `query:"fold" doc:"leave out the periods in which nothing ran, and list them in idle"`
+	Earlier bool `query:"earlier" doc:"add the failed attempts of the first repeated partitions, which the nodes are asked for"`
 }) (*Body[api.Timeline], error) {
 	snap, r, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
 		return nil, err
 	}
-	attempts := timedAttempts(snap, r, a.Server.RunningAttempts(r), time.Now())
+	var earlier []timedAttempt
+	if in.Earlier {
+		earlier = a.earlierAttempts(ctx, snap, r)
+	}
+	attempts := timedAttempts(snap, r, a.Server.RunningAttempts(r), time.Now(), earlier...)
 	return &Body[api.Timeline]{headers, buildTimeline(snap, r, attempts, cmp.Or(in.Exact, defaultExact), in.Fold)}, nil
+}
+
+// earlierAttempts returns the failed attempts that the state no longer has, of as many partitions as maxEarlierRequests allows.
+func (a *API) earlierAttempts(ctx context.Context, snap *state.Snapshot, r *state.Run) []timedAttempt {
+	if r.Partitions == nil {
+		return nil
+	}
+	var repeated []int
+	limit := max(maxEarlierRequests/max(len(slices.Collect(snap.Nodes())), 1), 1)
+	for _, s := range [...]sheaf.PartitionState{sheaf.PartitionAssigned, sheaf.PartitionFailed, sheaf.PartitionSucceeded} {
+		for i, row := range r.Partitions.In(s) {
+			if row.Attempt > 1 && len(repeated) < limit {
+				repeated = append(repeated, i)
+			}
+		}
+	}
+	found := make([][]timedAttempt, len(repeated))
+	var all sync.WaitGroup
+	for k, i := range repeated {
+		all.Go(func() {
+			p := snap.Partition(r, i)
+			for _, t := range a.attempts(ctx, snap, r, p).Tries {
+				if n := snap.Node(t.Node); n != nil && t.Outcome == "failed" && t.Attempt != p.Attempt && t.Started.UnixMilli() > 0 {
+					attempt := api.TimelineTry{Partition: i, StartMs: t.Started.UnixMilli(), DurationMs: t.DurationMs, Failed: true}
+					found[k] = append(found[k], timedAttempt{TimelineTry: attempt, node: n.Number, isEarlier: true})
+				}
+			}
+		})
+	}
+	all.Wait()
+	return slices.Concat(found...)
 }
 
 // timedAttempt is an attempt whose start is in Unix milliseconds.
 type timedAttempt struct {
 	api.TimelineTry
-	node uint32
+	node      uint32
+	isEarlier bool // than the latest of its partition
 }
 
-// timedAttempts iterates over the running attempts of a run, and the latest attempts of its ended partitions.
-func timedAttempts(snap *state.Snapshot, r *state.Run, running []server.RunningAttempt, now time.Time) iter.Seq[timedAttempt] {
+// timedAttempts iterates over some earlier attempts of a run, the running ones, and the latest ones of its ended partitions.
+func timedAttempts(snap *state.Snapshot, r *state.Run, running []server.RunningAttempt, now time.Time,
+	earlier ...timedAttempt) iter.Seq[timedAttempt] {
 	return func(yield func(timedAttempt) bool) {
+		for _, x := range earlier {
+			if !yield(x) {
+				return
+			}
+		}
 		for _, x := range running {
 			attempt := api.TimelineTry{Partition: x.Partition, StartMs: x.Since.UnixMilli(), Running: true}
 			attempt.DurationMs = max(now.UnixMilli()-attempt.StartMs, 0)
-			if n := snap.Node(x.Node); n != nil && !yield(timedAttempt{attempt, n.Number}) {
+			if n := snap.Node(x.Node); n != nil && !yield(timedAttempt{TimelineTry: attempt, node: n.Number}) {
 				return
 			}
 		}
@@ -62,7 +107,7 @@ func timedAttempts(snap *state.Snapshot, r *state.Run, running []server.RunningA
 			for i, row := range r.Partitions.In(s) {
 				attempt := api.TimelineTry{Partition: i, StartMs: row.StartedMs, DurationMs: int64(row.DurationMs),
 					Failed: s == sheaf.PartitionFailed}
-				if row.StartedMs > 0 && row.Node != 0 && !yield(timedAttempt{attempt, row.Holders().RanOn()}) {
+				if row.StartedMs > 0 && row.Node != 0 && !yield(timedAttempt{TimelineTry: attempt, node: row.Holders().RanOn()}) {
 					return
 				}
 			}
@@ -87,7 +132,7 @@ func buildTimeline(snap *state.Snapshot, r *state.Run, attempts iter.Seq[timedAt
 	total, start, end, counts := 0, int64(math.MaxInt64), int64(0), r.Counts()
 	stride := (counts.Succeeded+counts.Failed)/medianSample + 1
 	for x := range attempts {
-		if !x.Running && total%stride == 0 {
+		if !x.Running && !x.isEarlier && total%stride == 0 {
 			sample = append(sample, x.DurationMs)
 		}
 		total, start, end = total+1, min(start, x.StartMs), max(end, x.StartMs+x.DurationMs)
@@ -134,7 +179,9 @@ func buildTimeline(snap *state.Snapshot, r *state.Run, attempts iter.Seq[timedAt
 	}
 	for x := range attempts {
 		x.StartMs = gaps.fold(x.StartMs) - start
-		if !x.Running {
+		if x.isEarlier {
+			out.Earlier++
+		} else if !x.Running {
 			out.Throughput[(x.StartMs+x.DurationMs)/out.ThroughputMs]++
 		}
 		slow := out.SlowMs > 0 && x.DurationMs > out.SlowMs

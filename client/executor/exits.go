@@ -70,7 +70,7 @@ func describeFailure(x *execution.Execution) {
 	t := findTask(x)
 	if t != nil && t.log.store != nil && x.Result.Outcome != sheaf.OutcomeSucceeded {
 		line, stderr := runState(x.Run).task.FailedLine(string(t.log.store.Tail(true, execution.MaxStderr)))
-		text.Stderr = execution.LastLines([]byte(stderr))
+		text.Stderr = execution.LastLines([]byte(runState(x.Run).traps().Join(stderr)))
 		if line > 0 && x.Result.Failure == sheaf.FailExit {
 			text.Message += fmt.Sprintf(" at line %d of shell", line)
 		}

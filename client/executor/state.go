@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -48,13 +49,26 @@ type runData struct {
 	inputs         *inputs         // nil before the first staging
 	downloads      *cache.Progress // of its split, its stagings and its prefetches
 	workers        workerHistory
-	sender         *direct.Sender // nil before its first direct upload
-	largestOutput  int64          // bytes, of one execution
-	specSaved      bool           // in the state database
-	readingSecrets bool           // to mask the logs of re-attached executions
+	sender         *direct.Sender   // nil before its first direct upload
+	largestOutput  int64            // bytes, of one execution
+	trapLines      *errorline.Traps // nil before the first failure
+	specSaved      bool             // in the state database
+	readingSecrets bool             // to mask the logs of re-attached executions
 }
 
 func runState(r *execution.Run) *runData { return r.Data.(*runData) }
+
+// traps returns what the traps in the task's scripts print.
+func (d *runData) traps() errorline.Traps {
+	if d.trapLines == nil {
+		scripts := d.job.Task.Texts()
+		for _, f := range d.job.Task.Files {
+			scripts = append(scripts, string(f.Data))
+		}
+		d.trapLines = new(errorline.FindTraps(scripts))
+	}
+	return *d.trapLines
+}
 
 // grace is the time between the signal and the kill. A task that cannot receive the signal has none: it would
 // only run on.

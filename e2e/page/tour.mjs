@@ -336,8 +336,8 @@ const steps = {
       return !data.some((red, i) => i % 4 === 0 && red > 190 && data[i + 1] < 70);
     });
     await page.keyboard.press('3');
-    await waitForText(page, 'Not shown: 4 earlier attempts');
-    assert.doesNotMatch(await page.locator('main').innerText(), /idle/);
+    await page.locator('.try.failed').nth(3).waitFor();
+    assert.doesNotMatch(await page.locator('main').innerText(), /Not shown/);
     await page.keyboard.press('1');
     await press(link(page, '4 attempts'));
     await waitForText(page, 'The repeated ones of 120');

@@ -162,6 +162,15 @@ const steps = {
     await waitForText(standing, 'By submitter');
   },
 
+  async 'an attempt that hung is drawn, and a trap hides no cause'() {
+    submit('-id hung-1', 'hung', '[ $SHEAF_ATTEMPT = 2 ] || sleep 600', 'task "t" { timeout = "5s" }');
+    const page = await open('/ui/run/hung-1/timeline');
+    assert.match(await page.locator('.try.failed').textContent(), /^partition 0: [\d.]+s, failed$/);
+    submit('-id trapped-1', 'trapped', "trap 'echo cleaning up >&2' EXIT; set -- disk network; shift ${partition.index}; echo no $1 >&2; exit 1", `count = 2\n${once}`);
+    await page.goto(PAGE + '/ui/run/trapped-1');
+    for (const cause of ['disk', 'network']) await page.getByRole('heading', { name: `no ${cause}; cleaning up` }).waitFor();
+  },
+
   async 'a log follows the attempts, and rows change under the mouse'() {
     submit('', 'twice', `echo try $SHEAF_ATTEMPT; ${until('try$SHEAF_ATTEMPT')}; [ $SHEAF_ATTEMPT = 2 ]`, 'on_request = true');
     shell('agent standing start -hold -id twice-1 twice');

@@ -71,7 +71,7 @@ export interface Attempt {
 export interface Explanation { subject: string; state: string; reasons: { what: string; name?: string; nodes?: number }[] }
 
 export interface Timeline {
-  start?: string; end?: string; bucket_ms: number; others: number; median_ms?: number; slow_ms?: number; slow?: number; lanes: Lane[];
+  start?: string; end?: string; bucket_ms: number; others: number; earlier?: number; median_ms?: number; slow_ms?: number; slow?: number; lanes: Lane[];
   idle?: { at_ms: number; duration_ms: number }[]; throughput?: number[]; throughput_ms?: number;
 }
 export interface Lane {

@@ -27,7 +27,7 @@ export async function view(context) {
   let timeline;
   const partitionLink = partitionLinks(context.signal, draw);
   function draw() { show(content, drawing(timeline, latest.run, partitionLink)); }
-  pollTimeline(context.signal, problem, latest, {}, (data) => {
+  pollTimeline(context.signal, problem, latest, { earlier: true }, (data) => {
     timeline = data;
     draw();
   });
@@ -53,8 +53,8 @@ export function pollTimeline(signal, problem, latest, query, onTimeline) {
 /** Returns the length of a timeline without its idle periods. @param {Timeline} t */
 export function workMs({ start = '', end = '', idle = [] }) { return idle.reduce((ms, gap) => ms - gap.duration_ms, Date.parse(end) - Date.parse(start)); }
 
-/** Whether a timeline has all attempts of a run. It lacks repeated and stopped ones. @param {import('../types').Summary} run */
-export function hasAllAttempts(run) { return repeatedAttempts(run) <= 0 && !(run.totals?.stopped_attempts ?? run.partitions.cancelled); }
+/** Whether a timeline has all attempts of a run. It lacks stopped ones, and repeated ones beyond a number. @param {import('../types').Summary} run */
+export function hasAllAttempts(run, earlier = 0) { return repeatedAttempts(run) <= earlier && !(run.totals?.stopped_attempts ?? run.partitions.cancelled); }
 
 /** Lists the longest attempts. @param {Timeline} t @param {import('../types').Summary} run @param {number} limit @param {PartitionLink} partitionLink */
 export function stragglers(t, run, limit, partitionLink) {
@@ -70,7 +70,7 @@ function isSlow(attempt, t) { return attempt.duration_ms > (t.slow_ms ?? Infinit
 
 /** @param {Timeline} t @param {import('../types').Summary} run @param {PartitionLink} partitionLink */
 function drawing(t, run, partitionLink) {
-  const repeated = repeatedAttempts(run), stopped = run.totals?.stopped_attempts ?? 0, complete = hasAllAttempts(run), gap = complete ? 'idle period' : 'gap';
+  const repeated = repeatedAttempts(run) - (t.earlier ?? 0), stopped = run.totals?.stopped_attempts ?? 0, complete = hasAllAttempts(run, t.earlier), gap = complete ? 'idle period' : 'gap';
   const missing = [repeated > 0 && ['Not shown: ', partitionsLink(run, pluralize(repeated, 'earlier attempt'), { repeated: 'true' }), '. '],
     stopped > 0 && `Not shown: ${pluralize(stopped, 'stopped attempt')}. `];
   if (!t.start) return h('p', { class: 'quiet' }, complete ? 'No partition has started yet.' : ['No partition is running or has run to its end. ', missing]);

@@ -1,0 +1,20 @@
+package errorline
+
+import "testing"
+
+// TestTraps: failures of different causes were one group if a trap printed the last line.
+func TestTraps(t *testing.T) {
+	for _, c := range []struct{ script, stderr, want string }{
+		{`trap 'echo cleaning up >&2' EXIT`, "start\ndisk full\ncleaning up\n", "disk full; cleaning up"},
+		{`trap "echo 'failed at' $LINENO >&2" ERR`, "no such file\nfailed at 3\n", "no such file; failed at 3"},
+		{`end() { printf 'took %d s\n' 3; echo -e "bye"; end; }; trap end EXIT`, "bad\n\ntook 3 s\nbye\n", "bad; took 3 s; bye"},
+		{`trap 'echo cleaning up >&2' EXIT`, "cleaning up\n", "cleaning up"},
+		{`trap 'rm -f tmp' EXIT; echo bad sample >&2`, "start\nbad sample\n", "bad sample"},
+		{`trap 'echo $x' EXIT`, "start\nbad\n", "bad"},
+		{`def trap(:`, "start\nbad\n", "bad"},
+	} {
+		if got := Find(FindTraps([]string{c.script}).Join(c.stderr)); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.script, got, c.want)
+		}
+	}
+}
