@@ -179,6 +179,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		SetupHost:     c.setupHost(),
 		Isolation:     isolation,
 		Sources:       sources,
+		Cache:         fileCache,
 		Destinations:  c.publishConfig(throttle),
 		PrefetchBytes: c.cfg.CacheBytes / 4,
 		Peer:          p.peers.node,

@@ -104,7 +104,7 @@ func (b *builtins) newMerge(x *execution.Execution) *merge.Merge {
 		Run: x.Run.BaseID(), Generation: x.Generation, Attempt: x.Attempt, Reduce: x.Kind == wire.Kind_KIND_REDUCE,
 		Node: b.link.Node(), Job: d.job, Dir: b.cfg.TempDir, Store: d.store, Stores: b.cfg.Store.Run,
 		Leader: b.link.Leader, Peer: b.cfg.Peer, Destinations: b.cfg.Destinations.For(d.job.Namespace),
-		Logger: b.loop.Log, ReportMissing: b.auditor.ReportMissing,
+		Cache: b.cfg.Cache, Logger: b.loop.Log, ReportMissing: b.auditor.ReportMissing,
 	}
 }
 

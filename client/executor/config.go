@@ -50,6 +50,7 @@ type Config struct {
 	SetupHost    setup.Host
 	Isolation    Isolation
 	Sources      source.Config
+	Cache        source.Cache
 	Destinations publish.Config
 	// PrefetchBytes limits the bytes that are fetched or staged for partitions before they begin.
 	PrefetchBytes int64

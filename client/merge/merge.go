@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/merge"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -47,6 +48,8 @@ type Merge struct {
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
 	// ReportMissing reports to the servers that a local output is missing or corrupt.
 	ReportMissing func(run sheaf.RunID, partition int, attempt uint32, reason string)
+	// Cache keeps the files of other regions for the reduce of the next run.
+	Cache source.Cache
 	// Destinations configures where results may be published.
 	Destinations publish.Config
 	Logger       *slog.Logger

@@ -1,16 +1,17 @@
-// Opens the web page in Chromium. PAGE is an agent's address, TOKEN a token, and TIMEOUT the longest wait in ms.
+// Opens the web page in Chromium, or with FIREFOX set in Firefox. PAGE is an agent's address, TOKEN a token, and TIMEOUT the longest wait in ms.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { chromium, errors } from 'playwright-core';
+import { chromium, errors, firefox } from 'playwright-core';
 
-export const { PAGE, TOKEN } = process.env;
+export const { PAGE, TOKEN, FIREFOX } = process.env;
 // After an error Chromium is killed, and leaves its temporary files.
 const TMPDIR = mkdtempSync(`${tmpdir()}/page-`);
-export const browser = await chromium.launch({
-  env: { ...process.env, TMPDIR },
-  executablePath: process.env.CHROMIUM ?? execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim(),
-});
+export const downloadsPath = mkdtempSync(TMPDIR + '/downloads-');
+const find = (program) => execFileSync('sh', ['-c', 'command -v ' + program], { encoding: 'utf8' }).trim();
+export const browser = await (FIREFOX
+  ? firefox.launch({ channel: 'moz-firefox', executablePath: find('firefox-esr'), downloadsPath, env: { ...process.env, TMPDIR, HOME: TMPDIR }, firefoxUserPrefs: { 'dom.events.testing.asyncClipboard': true, 'browser.download.alwaysOpenPanel': false, 'browser.download.panel.shown': true } })
+  : chromium.launch({ env: { ...process.env, TMPDIR }, executablePath: process.env.CHROMIUM ?? find('chromium') }));
 process.on('exit', () => rmSync(TMPDIR, { recursive: true, force: true, maxRetries: 5 }));
 // jobtest.Browse tells a wait that has timed out from a wrong result by the exit code.
 process.on('uncaughtException', (problem) => {
@@ -23,9 +24,9 @@ export const pageErrors = [];
 
 /** Creates a browser profile with an empty cache, signed in with a token. */
 export async function profile({ token = TOKEN, width = 1200, height = 800, dark = false } = {}) {
-  const context = await browser.newContext({ viewport: { width, height }, colorScheme: dark ? 'dark' : 'light', permissions: ['clipboard-read', 'clipboard-write'] });
+  const context = await browser.newContext({ ignoreHTTPSErrors: true, viewport: { width, height }, colorScheme: dark ? 'dark' : 'light', permissions: FIREFOX ? [] : ['clipboard-read', 'clipboard-write'] });
   await context.addInitScript((t) => {
-    if (!t || location.protocol === 'about:' || sessionStorage.getItem('seen')) return;
+    if (!t || !location.href.startsWith('http') || sessionStorage.getItem('seen')) return;
     sessionStorage.setItem('sheaf-token', t);
     sessionStorage.setItem('seen', '1');
   }, token);

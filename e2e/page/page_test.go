@@ -10,11 +10,22 @@ import (
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
 	"github.com/sheaf-run/agent/e2e/rig/jobtest"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // TestPage drives the web page in a browser, against three servers that require tokens. e2e/page/tour.mjs has the steps.
 func TestPage(t *testing.T) {
 	t.Parallel()
+	tour(t)
+}
+
+func TestPageInFirefox(t *testing.T) {
+	t.Parallel()
+	needs.Programs(t, "firefox-esr")
+	tour(t, "FIREFOX=1")
+}
+
+func tour(t *testing.T, env ...string) {
 	jobtest.NeedBrowser(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 3, Clients: 1, ClientSettings: jobtest.ExecOnly, ACL: true})
 	c.MustRetry(c.Servers[0], "namespace", "apply", "lab")
@@ -33,8 +44,8 @@ func TestPage(t *testing.T) {
 	fixed := filepath.Join(t.TempDir(), "fixed")
 	createPageRuns(c, fixed)
 
-	jobtest.Browse(t, "tour.mjs", "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token, "FIXED="+fixed,
-		"READER="+token("default", "read"), "MEMBER="+token("lab", "write"), "PICTURES="+os.Getenv("SHEAF_PICTURES"))
+	jobtest.Browse(t, "tour.mjs", append(env, "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token, "FIXED="+fixed,
+		"READER="+token("default", "read"), "MEMBER="+token("lab", "write"), "PICTURES="+os.Getenv("SHEAF_PICTURES"))...)
 }
 
 // createPageRuns creates the runs and standing jobs that the tour visits. Some fail until the file fixed exists.

@@ -2,9 +2,9 @@
 // the runs. AGENT is the program, READER and MEMBER tokens, and FIXED a file that makes the failing jobs work. The manual's
 // pictures go to the directory PICTURES, and one of each view to SCREENSHOTS.
 import assert from 'node:assert/strict';
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { PAGE, TOKEN, open, profile } from './browser.mjs';
+import { FIREFOX, PAGE, TOKEN, downloadsPath, open, profile } from './browser.mjs';
 import { button, dialog, link, row, runSteps, shell, waitForText } from './steps.mjs';
 
 const { READER, MEMBER, FIXED, PICTURES, SCREENSHOTS } = process.env;
@@ -14,6 +14,7 @@ async function picture(page, directory, name) { if (directory) await page.screen
 
 /** Presses Tab until an element has the focus. */
 async function tabTo(target) {
+  if (FIREFOX) await target.focus(); // after the last element, its keys would go to the browser's own controls
   for (let i = 0; !await target.evaluate((e) => e === document.activeElement); i++) {
     assert.ok(i < 150, `the keyboard reaches ${target}`);
     await target.page().keyboard.press('Tab');
@@ -48,8 +49,18 @@ async function confirm(page, touches, command, verb) {
 }
 
 async function downloaded(page, trigger = button(dialog(page), 'Download')) {
-  const [saved] = await Promise.all([page.waitForEvent('download'), press(trigger)]);
-  return readFile(await saved.path(), 'utf8');
+  if (!FIREFOX) {
+    const [saved] = await Promise.all([page.waitForEvent('download'), press(trigger)]);
+    return readFile(await saved.path(), 'utf8');
+  }
+  await press(trigger); // it sends no event, and fills an empty file at once when it has all of it
+  for (let i = 0; i < 300; i++) {
+    await page.waitForTimeout(100);
+    const [name, ...parts] = await readdir(downloadsPath), path = `${downloadsPath}/${name}`;
+    const text = name && !parts.length && await readFile(path, 'utf8');
+    if (text) return rm(path).then(() => text);
+  }
+  return assert.fail('the file is saved');
 }
 
 /** Each view and panel, with a text that it has once it is complete. */
@@ -469,6 +480,8 @@ const steps = {
     shell('agent job run -id waiting-1 -detach -- true');
     const other = await open('/ui/cluster?namespace=lab');
     await waitForText(other.getByRole('listitem').filter({ hasText: 'waiting-1' }), 'eligible');
+    await other.context().close();
+    await page.bringToFront();
     await page.keyboard.type('gj');
     await page.getByRole('row').nth(1).filter({ hasText: /stuck.*waiting-1.*eligible/ }).waitFor();
     await page.goBack();

@@ -17,6 +17,7 @@ func TestRegions(t *testing.T) {
 	}{
 		{"round trips", roundTrips, false},
 		{"requests from everywhere", requestsFromEverywhere, false},
+		{"the page of another region", pageOfAnotherRegion, false},
 		{"permissions at every endpoint", endpointPermissions, false},
 		{"a run over regions", runOverRegions, true},
 		{"a schedule over regions", standingOverRegions, false},
@@ -30,6 +31,7 @@ func TestRegions(t *testing.T) {
 		{"resuming in another region", resumeElsewhere, false},
 		{"reuse after changes and faults", reuseHistories, false},
 		{"a count with reuse abroad", countAbroad, false},
+		{"a reduce of unchanged outputs", reduceAgain, false},
 		{"nightly totals", nightlyTotals, false},
 		{"traffic", countTraffic, true},
 		{"rates of one and two regions", compareRates, true},

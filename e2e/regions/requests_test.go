@@ -16,6 +16,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/jobtest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -163,4 +164,12 @@ func remoteRestore(f *federation, t *testing.T) {
 		t.Errorf("after the restore: got earlier secret = %v and later secret = %v, want true and false",
 			has(before), has(after))
 	}
+}
+
+func pageOfAnotherRegion(f *federation, t *testing.T) {
+	jobtest.NeedBrowser(t)
+	if out, err := f.command(f.eu.Clients[0], "job", "run", "-id", "page-eu", "-hold", "-detach", "-exec", "--", "echo", "hello from eu"); err != nil {
+		t.Fatal(err, out)
+	}
+	jobtest.Browse(t, "regions.mjs", "PAGE="+f.us.Clients[0].Address, "TOKEN="+f.rootToken, fmt.Sprint("TIMEOUT=", harness.Timeout.Milliseconds()))
 }

@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"encoding/hex"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -209,6 +210,52 @@ func countAbroad(f *federation, t *testing.T) {
   `+regions+"\n}")
 		if p := f.us.WaitSuccess(id).Partitions; id == "abroad-2" && p.Reused != 2 {
 			t.Errorf("got %+v, want all reused", p)
+		}
+	}
+}
+
+// reduceAgain: each night's reduce fetched all outputs of the other regions, although few had changed.
+func reduceAgain(f *federation, t *testing.T) {
+	const size = 4 << 20
+	for count := 2; count <= 3; count++ {
+		id, before := fmt.Sprint("reduced-", count), f.eu.network.Traffic()[device].Out
+		for _, name := range []string{"old", "older", "new"}[:count] {
+			if path := filepath.Join(f.eu.Shared, "reduced", name); name == "new" {
+				writeFile(t, path, "head\nnew\n")
+			} else if count == 2 {
+				writeFile(t, path, "head\n"+hex.EncodeToString([]byte(randomBytes(size/2))))
+			}
+		}
+		f.us.Submit(id, fmt.Sprintf(`job "reduced" {
+  reuse = true
+  input "in" {
+    source = %q
+    region = "eu"
+  }
+  split { glob = "*" }
+  shell = "cat ${item.path} > out/rows"
+  output "out" {
+    merge  = "concat"
+    header = 1
+  }
+  reduce "count" {
+    shell = "wc -c < out/rows > total/bytes"
+    output "total" {}
+  }
+  multiregion {
+    region "us" {}
+    region "eu" {}
+  }
+}`, filepath.Join(f.eu.Shared, "reduced")))
+		f.us.WaitSuccess(id)
+		if sent := f.eu.network.Traffic()[device].Out - before; count == 3 && sent > size/2 {
+			t.Errorf("got %d bytes from eu, want none of the unchanged outputs", sent)
+		}
+		want := fmt.Sprintln(len("head\n") + 2*size + 1 + (count-2)*len("new\n"))
+		out := t.TempDir()
+		f.us.Leader().MustRun("job", "results", "-output", "total", "-o", out, id)
+		if got := harness.ReadFile(t, out, "outputs/total/bytes"); got != want {
+			t.Errorf("run %s: got %q, want %q", id, got, want)
 		}
 	}
 }

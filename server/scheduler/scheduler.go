@@ -81,6 +81,8 @@ type Request struct {
 	Bound []sheaf.NodeID
 	// Pin is the node whose listing of unshared files this run follows; empty if there is none yet.
 	Pin sheaf.NodeID
+	// WantsSameNode lets a reduce run where that of the job's last run probably did, whose cache has the outputs of other regions.
+	WantsSameNode bool
 	// Publish is the URL below which the merge publishes the result; empty if it does not. Writer is the node that has already written a
 	// sealed result there; empty if none has.
 	Publish string
@@ -139,6 +141,9 @@ func Schedule(r Request) Plan {
 	switch r.Kind {
 	case Split, Merge, Reduce:
 		if best := pick(r.Kind, candidates); best != nil {
+			if r.WantsSameNode {
+				best = firstAsGood(best, candidates)
+			}
 			plan.Placements = []Placement{{Node: best.ID, Session: best.Session}}
 		}
 		return plan
@@ -255,4 +260,17 @@ func pick(k Kind, candidates []candidate) *candidate {
 			cmp.Compare(a.Load, b.Load), cmp.Compare(a.ID, b.ID))
 	})
 	return &best
+}
+
+// firstAsGood returns the candidate with the lowest ID that is not full, and suits the job as well as best does.
+func firstAsGood(best *candidate, candidates []candidate) *candidate {
+	first := best
+	for i := range candidates {
+		c := &candidates[i]
+		isAsGood := c.failureRate() <= best.failureRate() && c.Failed <= best.Failed && c.preference >= best.preference-localityWeight
+		if isAsGood && c.Load < 1 && c.ID < first.ID {
+			first = c
+		}
+	}
+	return first
 }

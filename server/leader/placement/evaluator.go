@@ -222,6 +222,7 @@ func (e *Evaluator) request(
 		}
 	case need.Reduce:
 		req.Job, req.Kind, kind = r.Job.Reducing(), scheduler.Reduce, wire.Kind_KIND_REDUCE
+		req.WantsSameNode = r.Job.Reuse && r.Job.Multiregion != nil && r.Reduce.Failures == 0
 		if spare == 0 || outputsUnavailable() {
 			return req, kind, false
 		}
