@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/e2e/rig/harness"
 	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
@@ -105,4 +106,28 @@ func TestUnreadableLink(t *testing.T) {
 			t.Errorf("got %q, want the link and %q", got, want)
 		}
 	}
+}
+
+// TestLinksInDirectoryItems: the split kept a link within an item as a link, but staging followed it, and so found a change.
+func TestLinksInDirectoryItems(t *testing.T) {
+	t.Parallel()
+	links := map[string]string{"own": "sub", "shared": "../../shared", "outside": "../../../store"}
+	harness.EachUser(t, func(t *testing.T, user harness.User) {
+		for _, split := range []string{`split { glob = "s1/" }`, `split { glob = "/" }`, `split { glob = "*/*/" }`, ""} {
+			for want, target := range links {
+				p := newProject(t)
+				p.user = user
+				for dir, text := range map[string]string{"in/s1/v2/sub": "own", "in/shared": "shared", "store": "outside"} {
+					p.write(dir+"/model", text+"\n")
+				}
+				p.link("in/s1/v2/current", target)
+				p.link("in/s1/v2/up", "..")
+				p.write("p.hcl", "job \"a\" {\nretry { attempts = 1 }\ninput \"in\" { source = \"in\" }\n"+split+
+					"\nshell = \"echo read $(cat in/s1/v2/current/model)\"\n}")
+				if got, _ := p.command("state", "run", "p.hcl").CombinedOutput(); !strings.Contains(string(got), "read "+want) {
+					t.Errorf("with %q: got %q, want %q", split, got, want)
+				}
+			}
+		}
+	})
 }
