@@ -13,7 +13,7 @@ import (
 )
 
 // release is the version of this source. The makefile reads this line, and python/pyproject.toml has the same number.
-const release = "0.9.0"
+const release = "0.10.0"
 
 // commitDigits is how much of a commit a version shows.
 const commitDigits = 8

@@ -22,7 +22,7 @@ type breakingChange struct {
 	page        string // as pageName returns it
 	text        string // a part of the example, which no other example of the page has
 	replacement string // what the upgrade step makes of that part
-	step        string // a phrase of the upgrade step, in the section "Unreleased" of the changelog
+	step        string // a phrase of the upgrade step, in the first section of the changelog
 }
 
 const editedItemStep = "An outdated item that its task has edited gives exit code 3"
@@ -68,12 +68,12 @@ func TestManualOfLastRelease(t *testing.T) {
 
 // checkUpgradeSteps checks that each breaking change names one example of a release, and has its step in the changelog.
 func checkUpgradeSteps(t *testing.T, release edition) {
-	_, steps, _ := strings.Cut(harness.ReadFile(t, "../../CHANGELOG.md"), "\n## Unreleased\n")
+	_, steps, _ := strings.Cut(harness.ReadFile(t, "../../CHANGELOG.md"), "\n## ")
 	steps, _, _ = strings.Cut(steps, "\n## ")
 	steps = strings.Join(strings.Fields(steps), " ")
 	for _, c := range breakingChanges {
 		if c.step == "" || !strings.Contains(steps, c.step) {
-			t.Errorf("%s, %q: got no phrase %q under \"Unreleased\" in CHANGELOG.md, want an upgrade step", c.page, c.text, c.step)
+			t.Errorf("%s, %q: got no phrase %q in the first section of CHANGELOG.md, want an upgrade step", c.page, c.text, c.step)
 		}
 		examples := 0
 		for _, file := range release.pages(t) {
