@@ -56,7 +56,9 @@ func clusterStatus(e *env) *cobra.Command {
 			"one copy, and why.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			cluster, _, err := client.Membership(ctx, api.Read{})
-			if err != nil {
+			if sheaf.ClassOf(err) == sheaf.Conflict && !e.ui.Structured() {
+				return printCopiesOnly(ctx, e.ui, client)
+			} else if err != nil {
 				return err
 			}
 			var names []string
@@ -91,6 +93,19 @@ func clusterStatus(e *env) *cobra.Command {
 			e.ui.Println()
 			return e.ui.Table(table)
 		})
+}
+
+// printCopiesOnly is the status of a cluster without members.
+func printCopiesOnly(ctx context.Context, ui *output.UI, client *api.Client) error {
+	report, err := client.Copies(ctx)
+	if err != nil {
+		return err
+	}
+	ui.Println("this cluster is not from `agent cluster init`: `agent server members` and `agent node list` show its machines")
+	if report.IsActive {
+		printCopies(ui, report)
+	}
+	return nil
 }
 
 func printCopies(ui *output.UI, r sheaf.CopyReport) {

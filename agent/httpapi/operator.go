@@ -115,7 +115,7 @@ func (a *API) autopilotState(context.Context, *struct{}) (*Body[api.AutopilotSta
 		if x.Leader {
 			s.Leader = x.ID
 		}
-		if x.Voter && (x.Health == nil || !x.Health.Healthy) {
+		if x.Voter && (x.Health == nil || !x.Health.Healthy || !x.Alive) { // gossip learns of a restart before autopilot does
 			s.Healthy = false
 		}
 	}

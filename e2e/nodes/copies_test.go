@@ -73,6 +73,9 @@ func TestOutputsFitOnlyOnce(t *testing.T) {
 			strings.Contains(metrics, fmt.Sprintln(metric+fmt.Sprint(report.Reasons[0].Outputs))) &&
 			status.MatchString(server.MustRun("job", "status", "large"))
 	})
+	if got := server.MustRun("cluster", "status"); !strings.Contains(got, "1 run and 0 uploads have only one copy") {
+		t.Errorf("got the status\n%s\nof a cluster without members, want its copies", got)
+	}
 	checkCopied(t, server, "large", dir)
 
 	for _, disk := range disks {
