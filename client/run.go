@@ -180,6 +180,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		Isolation:     isolation,
 		Sources:       sources,
 		Cache:         fileCache,
+		CacheBytes:    c.cfg.CacheBytes,
 		Destinations:  c.publishConfig(throttle),
 		PrefetchBytes: c.cfg.CacheBytes / 4,
 		Peer:          p.peers.node,

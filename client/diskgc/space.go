@@ -50,10 +50,10 @@ type Space struct {
 }
 
 // Make frees space for some bytes that are about to be written, as far as it can.
-func (s *Space) Make(bytes int64) { s.fits(bytes) }
+func (s *Space) Make(bytes int64) { s.Fits(bytes) }
 
-// fits is like [Space.Make], and reports whether the bytes fit.
-func (s *Space) fits(bytes int64) bool {
+// Fits is like [Space.Make], and reports whether the bytes fit.
+func (s *Space) Fits(bytes int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.credit -= max(bytes, minRequest); s.credit >= 0 {
@@ -66,12 +66,14 @@ func (s *Space) fits(bytes int64) bool {
 // MakeOrAwait is like [Space.Make], and lets second copies make way while the bytes do not fit. It is for a task, whose own write cannot
 // wait. Since the bytes are an estimate, a wait in vain is repeated only after a while, or if mustTry is set.
 func (s *Space) MakeOrAwait(ctx context.Context, bytes int64, mustTry bool) {
-	for i := 0; i < MaxReliefs && !s.fits(bytes); i++ {
+	for i := 0; i < MaxReliefs && !s.Fits(bytes); i++ {
 		if t := s.awaitedInVain.Load(); t != nil && time.Since(*t) < futileInterval && !mustTry {
 			return
 		}
 		if !s.Await(ctx) {
-			s.awaitedInVain.Store(new(time.Now()))
+			if ctx.Err() == nil {
+				s.awaitedInVain.Store(new(time.Now()))
+			}
 			return
 		}
 	}

@@ -104,7 +104,8 @@ func (b *builtins) newMerge(x *execution.Execution) *merge.Merge {
 		Run: x.Run.BaseID(), Generation: x.Generation, Attempt: x.Attempt, Reduce: x.Kind == wire.Kind_KIND_REDUCE,
 		Node: b.link.Node(), Job: d.job, Dir: b.cfg.TempDir, Store: d.store, Stores: b.cfg.Store.Run,
 		Leader: b.link.Leader, Peer: b.cfg.Peer, Destinations: b.cfg.Destinations.For(d.job.Namespace),
-		Cache: b.cfg.Cache, Logger: b.loop.Log, ReportMissing: b.auditor.ReportMissing,
+		Cache: b.cfg.Cache, CacheBytes: min(b.cfg.CacheBytes/2, b.cfg.Space.Capacity()/4),
+		Logger: b.loop.Log, ReportMissing: b.auditor.ReportMissing,
 	}
 }
 

@@ -51,6 +51,7 @@ type Config struct {
 	Isolation    Isolation
 	Sources      source.Config
 	Cache        source.Cache
+	CacheBytes   int64 // its limit
 	Destinations publish.Config
 	// PrefetchBytes limits the bytes that are fetched or staged for partitions before they begin.
 	PrefetchBytes int64

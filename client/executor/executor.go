@@ -96,7 +96,8 @@ func New(config Config) *Executor {
 			return cfg.Sources.For(namespace).Keep(ctx, url, int(r.Partition), r.Attempt, r.Digest[:])
 		}
 		e.results = push.New(l, link,
-			push.Config{Store: runStore, Peer: cfg.Peer, Keep: keep, Disk: cfg.Resources.Disk, Discard: e.deliverer.discard})
+			push.Config{Store: runStore, Peer: cfg.Peer, Keep: keep, KeepBytes: min(cfg.CacheBytes/2, int64(cfg.Resources.Disk)/4),
+				Disk: cfg.Resources.Disk, Discard: e.deliverer.discard})
 	}
 
 	e.logs = &taskLogs{loop: l, link: link, stopsOnFullDisk: cfg.Link.StopsOnFullDisk}

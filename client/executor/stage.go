@@ -96,13 +96,8 @@ func (s *stager) stage(x *execution.Execution) {
 		context.AfterFunc(ctx, x.Prefetch.Stop)
 	}
 	wanted := expectedBytes(x)
-	s.spawn(x, func() {
-		mayGetMore := !s.cfg.HasShell && !s.cfg.Transient
-		if mayGetMore {
-			s.cfg.Space.MakeOrAwait(ctx, wanted, req.Attempt > 1)
-		} else {
-			s.cfg.Space.Make(wanted)
-		}
+	mayGetMore := !s.cfg.HasShell && !s.cfg.Transient
+	create := func() {
 		space, restored, err := s.create(ctx, req, job.Task.Checkpoint)
 		if uplink.IsNoSpace(err) && s.cfg.Space.Reclaim(math.MaxInt64) > 0 {
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
@@ -131,6 +126,16 @@ func (s *stager) stage(x *execution.Execution) {
 			default:
 				s.loop.Core.StageFailed(x, sheaf.OutcomeFailed, sheaf.FailStage, withHint(err))
 			}
+		})
+	}
+	s.spawn(x, func() {
+		if s.cfg.Space.Fits(wanted) || !mayGetMore {
+			create()
+			return
+		}
+		s.loop.Go(func() { // without a slot of the disk, which the work that frees space needs
+			s.cfg.Space.MakeOrAwait(ctx, wanted, req.Attempt > 1)
+			create()
 		})
 	})
 }

@@ -41,7 +41,7 @@ func (m *Merge) Gather(ctx context.Context, dir string) error {
 	_, err = result.Write(ctx, dir, result.Source{
 		Run: m.Run, Manifest: spool, SHA256: hex.EncodeToString(sum.SHA256[:]),
 		Fetch: func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
-			if !m.Job.Reuse || !sheaf.IsRegionNode(p.Node) || p.Size == 0 || m.Attempt > 1 { // the cache's copy may have failed it
+			if !m.Job.Reuse || !sheaf.IsRegionNode(p.Node) || p.Size == 0 || !m.takeCacheBytes(p.Size) {
 				return m.openAt(ctx, &f, p, offset)
 			}
 			return p.Open(offset, 0, func(offset, length int64) (io.ReadCloser, error) { return m.openCached(ctx, &f, p, offset, length) })
@@ -50,35 +50,47 @@ func (m *Merge) Gather(ctx context.Context, dir string) error {
 	return err
 }
 
+// takeCacheBytes reports whether CacheBytes has space for another file.
+func (m *Merge) takeCacheBytes(size int64) bool {
+	return size <= m.CacheBytes && m.cached.Add(size) <= m.CacheBytes
+}
+
 // openCached is like openFile, but fetches equal files only once, also for later runs.
 func (m *Merge) openCached(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
+	file, err := m.cachedFile(ctx, f, p)
+	if err != nil { // the cache may be full or damaged
+		return m.openFile(ctx, f, p, offset, length)
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.NewSectionReader(file, offset, cmp.Or(length, math.MaxInt64-offset)), file}, nil
+}
+
+// cachedFile opens the cache's intact copy of a partition's file.
+func (m *Merge) cachedFile(ctx context.Context, f *sheaf.File, p sheaf.Part) (*os.File, error) {
 	path, release, err := m.Cache.GetOrCreate(ctx, "output "+m.Job.Namespace+" "+p.SHA256, func(ctx context.Context, w io.Writer) error {
 		body, err := m.openFile(ctx, f, p, 0, 0)
 		if err != nil {
 			return err
 		}
 		defer body.Close()
-		sum := sha256.New()
-		if _, err := io.Copy(io.MultiWriter(w, sum), io.LimitReader(body, p.Offset+p.Size+1)); err != nil {
-			return err
-		}
-		if hex.EncodeToString(sum.Sum(nil)) != p.SHA256 {
-			return errors.New("it differs from its digest")
-		}
-		return nil
+		_, err = io.Copy(w, io.LimitReader(body, p.Offset+p.Size+1))
+		return err
 	})
-	if err != nil { // the cache may be full, and the caller reports all else
-		return m.openFile(ctx, f, p, offset, length)
+	if err != nil {
+		return nil, err
 	}
 	defer release() // an open file outlives its eviction
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	return struct {
-		io.Reader
-		io.Closer
-	}{io.NewSectionReader(file, offset, cmp.Or(length, math.MaxInt64-offset)), file}, nil
+	sum := sha256.New()
+	if _, err := io.Copy(sum, file); err != nil || hex.EncodeToString(sum.Sum(nil)) != p.SHA256 {
+		return nil, errors.Join(errors.New("it differs from its digest"), file.Close())
+	}
+	return file, nil
 }
 
 // request returns this attempt's request for the outputs, starting at a partition.

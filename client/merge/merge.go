@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -48,12 +49,14 @@ type Merge struct {
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
 	// ReportMissing reports to the servers that a local output is missing or corrupt.
 	ReportMissing func(run sheaf.RunID, partition int, attempt uint32, reason string)
-	// Cache keeps the files of other regions for the reduce of the next run.
-	Cache source.Cache
+	// Cache keeps the files of other regions for the reduce of the next run, up to CacheBytes.
+	Cache      source.Cache
+	CacheBytes int64
 	// Destinations configures where results may be published.
 	Destinations publish.Config
 	Logger       *slog.Logger
 
+	cached    atomic.Int64 // bytes
 	tokens    tokenCache
 	grant     tokenCache
 	producers producers

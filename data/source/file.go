@@ -89,12 +89,12 @@ func (s *fileSource) fillEntry(e *sheaf.Entry, name string, st fileStat) {
 	if e.Kind == sheaf.EntryFile {
 		e.Size, e.MTime = st.size, st.mtime
 	} else if e.Kind == sheaf.EntryDirLink {
-		e.Link = s.linkTarget(name)
+		e.Link = s.LinkTarget(name)
 	}
 }
 
-// linkTarget returns the Link of an entry that is a link to a directory, or "" if it has vanished.
-func (s *fileSource) linkTarget(name string) string {
+// LinkTarget returns the Link of an entry that is a link to a directory, or "" if it has vanished.
+func (s *fileSource) LinkTarget(name string) string {
 	target, err := s.resolve(name)
 	if err != nil {
 		return ""

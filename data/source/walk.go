@@ -142,7 +142,7 @@ func (w *walker) load(n *dirNode, scratch []byte) {
 	for i := range n.items {
 		if item := &n.items[i]; item.isLink {
 			link := joinPath(n.path, n.name(i))
-			if w.takesAnyway(link, w.source.linkTarget(link)) {
+			if w.takesAnyway(link, w.source.LinkTarget(link)) {
 				item.kind = sheaf.EntryDirLink
 			}
 		}
@@ -245,7 +245,7 @@ func (w *walker) addEntry(ctx context.Context, dir, name string, st *fileStat) e
 	if st.kind == sheaf.EntryFile {
 		e.Size, e.MTime = st.size, st.mtime
 	} else if st.kind == sheaf.EntryDirLink {
-		e.Link = w.source.linkTarget(joinPath(dir, name))
+		e.Link = w.source.LinkTarget(joinPath(dir, name))
 	}
 	w.batch = append(w.batch, e)
 	if w.stamp != nil {

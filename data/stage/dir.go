@@ -59,14 +59,15 @@ func (l *layout) stageEntry(input *inputDir, rel string, e os.DirEntry, h *hashe
 			return err
 		}
 		if kind == sheaf.EntryDir {
-			host, _ := input.in.Source.Local(rel)
-			to, inside := strings.CutPrefix(host+"/", strings.TrimSuffix(input.root, "/")+"/")
-			if to = filepath.Clean(to); inside && input.root != "" && sheaf.PathWithin(input.treePath(to), h.atom.Path) { // as in the split
-				return input.linkDir(rel, to, h)
-			}
-			if _, ok := input.in.linkedDir(rel); ok {
+			to := input.in.listedTarget(rel)
+			staysLink := to != "" && sheaf.PathWithin(input.treePath(to), h.atom.Path)
+			if _, ok := input.in.linkedDir(rel); ok && !staysLink {
 				h.addDir(path)
 				return l.stageDir(input, rel, h)
+			}
+			host, _ := input.in.Source.Local(rel)
+			if to, inside := strings.CutPrefix(host+"/", strings.TrimSuffix(input.root, "/")+"/"); inside && input.root != "" {
+				return input.linkDir(rel, filepath.Clean(to), h)
 			}
 			return nil
 		}

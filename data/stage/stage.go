@@ -72,6 +72,14 @@ func (in Input) linkedDir(rel string) (host string, ok bool) {
 	return "", false
 }
 
+// listedTarget returns where the source's listing sees the link at rel end, or "" if it leaves the source on its way.
+func (in Input) listedTarget(rel string) string {
+	if s, ok := in.Source.(interface{ LinkTarget(string) string }); ok {
+		return s.LinkTarget(rel)
+	}
+	return ""
+}
+
 // leavesOut reports whether the directory at rel has the command's own result, and so is no part of the input.
 func (in Input) leavesOut(rel string) bool {
 	s, ok := in.Source.(interface{ LeavesOut(string) bool })

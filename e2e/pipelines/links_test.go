@@ -111,17 +111,19 @@ func TestUnreadableLink(t *testing.T) {
 // TestLinksInDirectoryItems: the split kept a link within an item as a link, but staging followed it, and so found a change.
 func TestLinksInDirectoryItems(t *testing.T) {
 	t.Parallel()
-	links := map[string]string{"own": "sub", "shared": "../../shared", "outside": "../../../store"}
+	models := map[string]string{"in/s1/v2/sub": "own", "in/shared": "shared", "store": "outside", "in/s1/v2/back": "back"}
+	links := map[string]string{"own": "sub", "shared": "../../shared", "outside": "../../../store", "back": "../../../alias/s1/v2/back"}
 	harness.EachUser(t, func(t *testing.T, user harness.User) {
 		for _, split := range []string{`split { glob = "s1/" }`, `split { glob = "/" }`, `split { glob = "*/*/" }`, ""} {
 			for want, target := range links {
 				p := newProject(t)
 				p.user = user
-				for dir, text := range map[string]string{"in/s1/v2/sub": "own", "in/shared": "shared", "store": "outside"} {
+				for dir, text := range models {
 					p.write(dir+"/model", text+"\n")
 				}
 				p.link("in/s1/v2/current", target)
 				p.link("in/s1/v2/up", "..")
+				p.link("alias", "in")
 				p.write("p.hcl", "job \"a\" {\nretry { attempts = 1 }\ninput \"in\" { source = \"in\" }\n"+split+
 					"\nshell = \"echo read $(cat in/s1/v2/current/model)\"\n}")
 				if got, _ := p.command("state", "run", "p.hcl").CombinedOutput(); !strings.Contains(string(got), "read "+want) {

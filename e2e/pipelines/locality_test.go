@@ -20,7 +20,8 @@ func nodeTrail(t testing.TB, samples int, work string) string {
 	}
 	harness.WriteFile(t, filepath.Join(dir, "samples.csv"), sheet)
 	job := func(name, from, before string) string {
-		return fmt.Sprintf("job %q {\n%s\nshell = \"%s; echo %s ${node.name} > o/${row.sample}\"\noutput \"o\" {}\n}\n", name, from, work, before)
+		return fmt.Sprintf("job %q {\n%s\nshell = \"%s; echo %s ${node.name} > o/${row.sample}\"\noutput \"o\" {}\n}\n",
+			name, from, work, before)
 	}
 	after := func(job string) string {
 		return "input \"i\" { source = \"job://" + job + "/o\" }\nsplit { from = \"i\" }"

@@ -168,8 +168,7 @@ func remoteRestore(f *federation, t *testing.T) {
 
 func pageOfAnotherRegion(f *federation, t *testing.T) {
 	jobtest.NeedBrowser(t)
-	if out, err := f.command(f.eu.Clients[0], "job", "run", "-id", "page-eu", "-hold", "-detach", "-exec", "--", "echo", "hello from eu"); err != nil {
-		t.Fatal(err, out)
-	}
-	jobtest.Browse(t, "regions.mjs", "PAGE="+f.us.Clients[0].Address, "TOKEN="+f.rootToken, fmt.Sprint("TIMEOUT=", harness.Timeout.Milliseconds()))
+	f.eu.Clients[0].MustRun("job", "run", "-id", "page-eu", "-hold", "-detach", "-exec", "--", "echo", "hello from eu")
+	jobtest.Browse(t, "regions.mjs", "PAGE="+f.us.Clients[0].Address, "TOKEN="+f.rootToken,
+		fmt.Sprint("TIMEOUT=", harness.Timeout.Milliseconds()))
 }

@@ -1,24 +1,37 @@
 package errorline
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// minTrapPrefix is how many bytes of a line must be known to recognize it.
-const minTrapPrefix = 3
+const (
+	// minTrapText is how many bytes of a line must be known to recognize it.
+	minTrapText = 3
+	// maxScriptBytes bounds the time for all scripts, and the parser's stack: it has no limit of its depth.
+	maxScriptBytes = 32 << 10
+)
 
-// Traps has the beginnings of the lines that the traps of some scripts print.
-type Traps []string
+var (
+	callsTrap = regexp.MustCompile(`\btrap\s`)
+	// unknownText matches an expansion, a verb of printf, or all from an escape on.
+	unknownText = regexp.MustCompile(`\\?\$\w*|%[-\d.]*\w|\\.*`)
+)
 
-// FindTraps reads shell scripts. It ignores other texts.
+// Traps match the lines that the traps of some scripts print.
+type Traps []*regexp.Regexp
+
+// FindTraps reads shell scripts. It ignores other texts, and long ones.
 func FindTraps(scripts []string) (traps Traps) {
+	left := maxScriptBytes
 	for _, script := range scripts {
-		if !strings.Contains(script, "trap") {
+		if len(script) > left || !callsTrap.MatchString(script) {
 			continue
 		}
+		left -= len(script)
 		file, functions := parse(script), map[string]syntax.Node{}
 		for n := range syntax.Preorder(file) {
 			if f, ok := n.(*syntax.FuncDecl); ok && f.Name != nil {
@@ -39,7 +52,7 @@ func (t Traps) Join(stderr string) string {
 	rest, trailer := strings.TrimRight(stderr, "\n"), ""
 	for {
 		i := strings.LastIndexByte(rest, '\n')
-		if i < 1 || !slices.ContainsFunc(t, func(prefix string) bool { return strings.HasPrefix(rest[i+1:], prefix) }) {
+		if i < 1 || !slices.ContainsFunc(t, func(line *regexp.Regexp) bool { return line.MatchString(rest[i+1:]) }) {
 			break
 		}
 		rest, trailer = strings.TrimRight(rest[:i], "\n"), "; "+rest[i+1:]+trailer
@@ -50,19 +63,31 @@ func (t Traps) Join(stderr string) string {
 	return rest + trailer + "\n"
 }
 
-// printed returns the beginnings of what some commands print, and the functions that they call. It uses up those functions.
-func printed(commands syntax.Node, functions map[string]syntax.Node) (prefixes []string) {
+// printed returns the lines that some commands print, and the functions that they call. It uses up those functions.
+func printed(commands syntax.Node, functions map[string]syntax.Node) (lines Traps) {
 	eachCall(commands, func(name string, args []string) {
 		if body := functions[name]; body != nil {
 			delete(functions, name)
-			prefixes = append(prefixes, printed(body, functions)...)
+			lines = append(lines, printed(body, functions)...)
 		}
-		text := strings.Join(slices.DeleteFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }), " ") + "$"
-		if text = text[:strings.IndexAny(text, `$%\`)]; (name == "echo" || name == "printf") && len(text) >= minTrapPrefix {
-			prefixes = append(prefixes, text)
+		args = slices.DeleteFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
+		if name == "printf" && len(args) > 0 {
+			args = args[:1]
+		} else if name != "echo" {
+			return
+		}
+		known := unknownText.Split(strings.Join(args, " "), -1)
+		if len(strings.Join(known, "")) < minTrapText {
+			return
+		}
+		for i := range known {
+			known[i] = regexp.QuoteMeta(known[i])
+		}
+		if line, err := regexp.Compile("^" + strings.Join(known, ".*") + "$"); err == nil { // it may not be UTF-8
+			lines = append(lines, line)
 		}
 	})
-	return prefixes
+	return lines
 }
 
 // parse returns what it can read of a script.

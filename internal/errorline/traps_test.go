@@ -1,6 +1,9 @@
 package errorline
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestTraps: failures of different causes were one group if a trap printed the last line.
 func TestTraps(t *testing.T) {
@@ -11,10 +14,12 @@ func TestTraps(t *testing.T) {
 		{`trap 'echo cleaning up >&2' EXIT`, "cleaning up\n", "cleaning up"},
 		{`trap 'rm -f tmp' EXIT; echo bad sample >&2`, "start\nbad sample\n", "bad sample"},
 		{`trap 'echo $x' EXIT`, "start\nbad\n", "bad"},
-		{`def trap(:`, "start\nbad\n", "bad"},
+		{`trap 'echo "E: $BASH_COMMAND failed"' ERR`, "start\nE: no index\nE: ls failed\n", "E: no index; E: ls failed"},
+		{`def trap (:`, "start\nbad\n", "bad"},
+		{"# trap \n" + strings.Repeat("(", 1<<20), "start\nbad\n", "bad"},
 	} {
 		if got := Find(FindTraps([]string{c.script}).Join(c.stderr)); got != c.want {
-			t.Errorf("%s: got %q, want %q", c.script, got, c.want)
+			t.Errorf("%.80s: got %q, want %q", c.script, got, c.want)
 		}
 	}
 }

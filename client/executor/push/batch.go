@@ -24,6 +24,7 @@ type batch struct {
 	store     *store.Run
 	namespace string
 	avoid     []string // holders that have failed lately
+	isUrgent  bool     // the node is leaving, or a push has failed
 
 	holder      string
 	decided     []*execution.Result // the log has decided on them
@@ -48,7 +49,9 @@ func (p *Pusher) push(ctx context.Context, b *batch) error {
 	if len(valid) == 0 {
 		return nil
 	}
-	p.keep(ctx, b.namespace, found.Keep, valid)
+	if !b.isUrgent {
+		p.keep(ctx, b.namespace, found.Keep, valid)
+	}
 	b.holder = found.Holder
 	peer, done, err := p.cfg.Peer(sheaf.NodeID(found.Holder))
 	if err != nil {
@@ -82,7 +85,7 @@ func (p *Pusher) push(ctx context.Context, b *batch) error {
 // keep saves the next stage the way back from the holder. It comes before the push, whose commit starts that stage.
 func (p *Pusher) keep(ctx context.Context, namespace string, urls []string, results []*execution.Result) {
 	for _, r := range results {
-		if r.Outcome != sheaf.OutcomeSucceeded || r.Bytes > int64(p.cfg.Disk)/4 { // a copy must not fill the disk
+		if r.Outcome != sheaf.OutcomeSucceeded || r.Bytes > p.cfg.KeepBytes {
 			continue
 		}
 		for _, url := range urls {

@@ -43,6 +43,8 @@ type Config struct {
 	Peer func(sheaf.NodeID) (client wire.NodesClient, done func(), err error)
 	// Keep puts the files that a result has in the output at a URL into the cache. It is called off the loop.
 	Keep func(ctx context.Context, namespace, url string, r *execution.Result) error
+	// KeepBytes is the largest result for Keep: a copy must fill neither the disk nor the cache.
+	KeepBytes int64
 	// Disk is the size of the node's disk.
 	Disk sheaf.Size
 	// Discard gets the results that the log has certainly not committed.
@@ -112,7 +114,7 @@ func (p *Pusher) startPushes() {
 		maps.DeleteFunc(p.failed, func(_ string, at time.Time) bool { return p.loop.Now.Sub(at) > avoidHolder })
 		results := p.nextBatch()
 		b := &batch{results: results, store: p.cfg.Store(results[0].Run), namespace: results[0].Run.Namespace,
-			avoid: slices.Collect(maps.Keys(p.failed))}
+			avoid: slices.Collect(maps.Keys(p.failed)), isUrgent: p.link.Leaving() || p.offered[results[0]]}
 		p.inFlight++
 		p.loop.Go(func() {
 			err := p.push(p.loop.Context(), b)
