@@ -228,8 +228,9 @@ job %q {
     mount  = "/in"
   }
   split {
-    glob       = "/**"
-    batch_size = %d
+    glob        = "/**"
+    batch_size  = %d
+    skip_hidden = false
   }
   task "digest" {
     driver = %q
