@@ -88,10 +88,10 @@ var itemKinds = []itemKind{
 		change: `sed -i s/^b/x/ rows.csv`, isIndirect: true,
 	},
 	{
-		name: "sweep", files: map[string]string{"words": "a,b,c"},
-		items: `-sweep word=$(cat words) -o out`, command: `'./task {word} | tee {out}'`,
+		name:  "sweep", // the words are in no file of the project, whose change would count for results without a trace
+		items: `-sweep word=a,$(if [ -e $CONTROL/x ]; then echo x; else echo b; fi),c -o out`, command: `'./task {word} | tee {out}'`,
 		tasks: []string{"a", "b", "c"}, outputs: []string{"out/word=a", "out/word=b", "out/word=c"},
-		change: `sed -i s/b/x/ words; rm out/word=b`,
+		change: `touch $CONTROL/x; rm out/word=b`,
 	},
 	{
 		name: "pieces", files: threePieces,

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 	"sort"
+	"strconv"
 	"strings"
 
 	"github.com/zeebo/xxh3"
@@ -122,8 +123,10 @@ func (p *Plan) unit(item int) int {
 }
 
 // signature identifies the command line of a unit.
-func (p *Plan) signature(unit int) uint64 {
-	sum := xxh3.HashString(p.Key(unit))
+func (p *Plan) signature(unit int) uint64 { return p.signatureWithKey(unit, p.Key(unit)) }
+
+func (p *Plan) signatureWithKey(unit int, key string) uint64 {
+	sum := xxh3.HashString(key)
 	first, end := p.Range(unit)
 	for item := first; item < end; item++ {
 		sum = deps.Mix(sum, xxh3.HashString(p.Name(item)))
@@ -133,7 +136,9 @@ func (p *Plan) signature(unit int) uint64 {
 
 // hasOtherLine reports whether the command line of an item differs from that of a success.
 func (p *Plan) hasOtherLine(item int, s *journal.TaskRecord) bool {
-	return !p.IgnoresKey && p.signature(p.unit(item)) != s.Signature
+	unit := p.unit(item)
+	return !p.IgnoresKey && p.signature(unit) != s.Signature &&
+		(!p.Sweep || p.signatureWithKey(unit, p.Key(unit)+"\x00"+strconv.Itoa(unit)) != s.Signature) // as 0.3.0 has stored it
 }
 
 // isSameUnit reports whether the items of a success, which are all in the list, are a unit with the same command line as before.
