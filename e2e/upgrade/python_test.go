@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/level"
 )
 
 // debianPython has the packages of e2e/install-packages.
@@ -143,6 +144,11 @@ func TestPythonResultsNoticeEdits(t *testing.T) {
 		p.shell("echo 1 >all.cfg; echo 2 >a.cfg; echo 3 >b.cfg")
 		p.check(p.line, outcome{calls: []string{"a", "b"}, stdout: "12 13\n"})
 		p.upgrade()
+		if from.level < level.Traces { // nobody knows all that its calls have read
+			p.check(p.line, outcome{stdout: "12 13\n"})
+			p.shell("echo 4 >b.cfg; exits 1 " + p.line + " 2> $CONTROL/err; grep -q 'add rerun=True' $CONTROL/err")
+			return
+		}
 		for _, step := range []struct{ edit, calls, stdout string }{
 			{"true", "", "12 13"}, {"echo 4 >b.cfg", "b", "12 14"}, {"true", "", "12 14"}, {"echo 5 >all.cfg", "a b", "52 54"},
 			{"true", "", "52 54"},

@@ -13,6 +13,7 @@ from . import _store, _variables, _worker
 from ._agent import advice
 from ._call_list import CallList
 from ._digests import digest, identify, plain_globals, stamps
+from ._errors import SheafError
 from ._items import Items
 from ._session import Event, Session, encode_names
 from ._show import show
@@ -71,7 +72,7 @@ class Resumer:
             changes = self._store.changes(parts, usable)
             if os.path.exists(path):
                 with contextlib.closing(EarlierStore(path)) as earlier:
-                    keys = self._upgrade(earlier, earlier.find_valid(session, parts, usable), states)
+                    keys = self._upgrade(earlier, earlier.find_valid(session, parts, usable), states, accept)
                     self._compare(states, changes, earlier.find_changes(keys))
                     earlier.note_comparison(keys, self.pending)
             else:
@@ -108,7 +109,7 @@ class Resumer:
         content = self._calls.digests[index]
         return _RESULT if kept == content else _HELD_RESULT if kept == _store.HELD + content else _NO_RESULT
 
-    def _upgrade(self, earlier: EarlierStore, valid: dict[bytes, int], states: bytearray) -> dict[int, bytes]:
+    def _upgrade(self, earlier: EarlierStore, valid: dict[bytes, int], states: bytearray, accept: bool) -> dict[int, bytes]:
         """Moves the valid results of 0.3.0 into the store. It returns the keys that the calls had there, by their indices."""
         calls = self._calls
         if self._items.count is None:
@@ -119,6 +120,9 @@ class Resumer:
         else:
             keys = {index: earlier.key(item_digest, self._named.get(index, [])) for index, item_digest in enumerate(calls.digests)}
         taken = {index: key for index, key in keys.items() if key in valid and states[index] == _NO_RESULT}
+        if not accept and not earlier.outdated.isdisjoint(taken.values()):
+            raise SheafError("some results are out of date, but their calls have edited files\n"
+                             "to keep the results as they are, add accept=True; to make the calls again, touch those files")
         records = ((calls.unique_name(index), calls.digests[index], earlier.get(valid[key])) for index, key in taken.items())
         self._store.rows |= self._store.put(records, ())
         for index, key in taken.items():

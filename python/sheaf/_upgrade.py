@@ -26,6 +26,7 @@ class EarlierStore:
     def __init__(self, path: str) -> None:
         self._db = db = sqlite3.connect(path, timeout=LOCK_SECONDS)
         self.edited = {key for key, in db.execute("SELECT key FROM edited")}  # other code would edit their files a second time
+        self.outdated: set[bytes] = set()  # those of them that find_valid has found out of date
         self._repeats: Counter[bytes] = Counter()
         self._changed: dict[bytes | None, list[tuple[int, bytes, str]]] = {}  # by key: rows of `reads`, with their present versions
         self._gone: dict[bytes, list[bytes]] = {}  # the outputs that are missing or changed
@@ -46,6 +47,7 @@ class EarlierStore:
         """Returns the rows of the remaining results that 0.3.0 would resume, by their keys."""
         rows = self._db.execute("SELECT key, rowid FROM results WHERE length(code) > 0").fetchall()
         is_current = bool(rows) and not self._changed_for_all() and self._has_parts(session, parts) and self._has_settings(usable)
+        self.outdated = {key for key in self.edited if not is_current or key in self._changed}
         return {key: row for key, row in rows
                 if key not in self._gone and (is_current and key not in self._changed or key in self.edited)}
 
