@@ -105,6 +105,8 @@ func (b *bucket) serveCopies(w http.ResponseWriter, r *http.Request, key string)
 			b.written.Add(1)
 			w.Header().Set("ETag", `"`+b.etag(key)+`"`)
 		}
+	case http.MethodHead: // no upload replaces an object
+		w.WriteHeader(http.StatusNotFound)
 	case http.MethodPost: // the test of writing
 		fmt.Fprint(w, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
 	default:
