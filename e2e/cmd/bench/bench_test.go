@@ -57,9 +57,10 @@ func TestSmoke(t *testing.T) {
 	if err := json.Unmarshal(content, &r); err != nil {
 		t.Fatal(err)
 	}
+	mayBeZero := []string{"submit.memory", "standing.memory", "start.waiting", "mock.client", "mock.server", "results"}
 	for key, p := range r.Promises {
 		// With so little work, the difference of two measurements may be zero or negative.
-		positive := p.Value > 0 || slices.Contains([]string{"submit.memory", "start.waiting", "mock.client", "mock.server", "results"}, key)
+		positive := p.Value > 0 || slices.Contains(mayBeZero, key)
 		if !positive || math.IsNaN(p.Value) || math.IsInf(p.Value, 0) || p.Target <= 0 {
 			t.Errorf("%s: got %+v, want a value and a target", key, p)
 		}
