@@ -338,3 +338,22 @@ func TestBlankHeaderOfIndexedSegmentIsReported(t *testing.T) {
 		must(t, s.Close())
 	}
 }
+
+// TestHeaderWithoutItsZero: a header that had lost a last byte of zero was valid, so the next record began within it, and was lost.
+func TestHeaderWithoutItsZero(t *testing.T) {
+	dir := t.TempDir()
+	for n := uint32(1); ; n++ {
+		seg, err := createSegment(dir, n)
+		must(t, err)
+		var last [1]byte
+		_, err = seg.f.ReadAt(last[:], segmentHeaderLen-1)
+		must(t, errors.Join(err, seg.f.Truncate(segmentHeaderLen-1), seg.f.Close()))
+		if last[0] != 0 {
+			continue
+		}
+		if seg, err = openSegment(dir, n, true); !errors.As(err, new(*Corruption)) {
+			t.Errorf("got %+v and %v, want no valid header", seg, err)
+		}
+		return
+	}
+}

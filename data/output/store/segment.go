@@ -79,12 +79,14 @@ func openSegment(dir string, n uint32, write bool) (*segment, error) {
 		return nil, err
 	}
 	var b [segmentHeaderLen]byte
-	if _, err := f.ReadAt(b[:], 0); err != nil && !errors.Is(err, io.EOF) {
+	read, err := f.ReadAt(b[:], 0)
+	if err != nil && !errors.Is(err, io.EOF) {
 		f.Close()
 		return nil, err
 	}
 	sum := binary.LittleEndian.Uint32(b[20:])
-	if string(b[:8]) != segmentMagic || binary.LittleEndian.Uint32(b[8:]) != n || sum != crc32.Checksum(b[:20], castagnoli) {
+	if read < len(b) || string(b[:8]) != segmentMagic || binary.LittleEndian.Uint32(b[8:]) != n ||
+		sum != crc32.Checksum(b[:20], castagnoli) {
 		f.Close()
 		return nil, &Corruption{File: f.Name(), Reason: "the segment has no valid header"}
 	}
