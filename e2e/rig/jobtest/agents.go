@@ -79,7 +79,7 @@ func NeedBrowser(t *testing.T) {
 }
 
 // Browse runs a script of e2e/page, with further variables, and logs what it prints.
-func Browse(t *testing.T, script string, env ...string) {
+func Browse(t testing.TB, script string, env ...string) {
 	t.Helper()
 	const timedOut = 2 // see browser.mjs
 	cmd := exec.CommandContext(t.Context(), "node", "../page/"+script)
