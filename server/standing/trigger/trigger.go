@@ -15,6 +15,8 @@ import (
 const (
 	// maxSettleFactor is how many times the settle time a start waits at most while the data keep changing.
 	maxSettleFactor = 10
+	// defaultQuiet is how long files must stay the same if the job states neither settle nor a marker, or poll if that is shorter.
+	defaultQuiet = 5 * time.Second
 	// InitialDelay is the delay after a submission: a run that its user starts together with the job comes first.
 	InitialDelay = 2 * time.Second
 	// leaderPollWindow is the time in which a new leader polls all jobs, since it does not know when the previous one did.
@@ -34,8 +36,9 @@ type Job struct {
 	Version     uint64 // of the standing job, to which the settings belong
 	poll        time.Duration
 	settle      time.Duration
-	resultsOnly bool   // every input that starts the job is the result of another job
-	phase       uint64 // spreads the polls of jobs with the same interval
+	maxWait     time.Duration // for the data to settle
+	resultsOnly bool          // every input that starts the job is the result of another job
+	phase       uint64        // spreads the polls of jobs with the same interval
 
 	next          time.Time // when to poll; the zero time waits for an event
 	lastPoll      time.Time
@@ -72,7 +75,10 @@ func New(x *state.Standing, job *sheaf.Job, submitted bool, now time.Time) *Job 
 // Update applies the settings of a changed job.
 func (j *Job) Update(x *state.Standing, job *sheaf.Job) {
 	j.Version, j.poll, j.settle = x.Version, max(time.Duration(job.Trigger.Poll), time.Second), time.Duration(job.Trigger.Settle)
-	j.resultsOnly = job.FollowsOnly()
+	j.resultsOnly, j.maxWait = job.FollowsOnly(), maxSettleFactor*j.settle
+	if j.settle == 0 && job.Trigger.When == "" && !j.resultsOnly { // nothing else shows that a file is whole
+		j.settle, j.maxWait = min(j.poll, defaultQuiet), maxSettleFactor*j.poll
+	}
 }
 
 // nextSlot returns the next of the job's own times to poll, which are interval apart. Jobs with the same interval are spread over it in
@@ -149,7 +155,7 @@ func (j *Job) Pending() bool { return !j.changedAt.IsZero() }
 
 // settleTime returns when the changed data may start a run.
 func (j *Job) settleTime() time.Time {
-	quiet, last := j.stableSince.Add(j.settle), j.changedAt.Add(maxSettleFactor*j.settle)
+	quiet, last := j.stableSince.Add(j.settle), j.changedAt.Add(j.maxWait)
 	if last.Before(quiet) {
 		return last
 	}

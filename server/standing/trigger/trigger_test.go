@@ -55,7 +55,7 @@ func TestStartsWhenDataSettle(t *testing.T) {
 		want    []int
 	}{
 		"unchanged":       {0, func(int) string { return "old" }, nil},
-		"changed":         {0, func(s int) string { return fmt.Sprint(s > 50) }, []int{2, 60}},
+		"changed":         {0, func(s int) string { return fmt.Sprint(s > 50) }, []int{7, 65}},
 		"settled at once": {10 * time.Second, func(int) string { return "new" }, []int{12}},
 		"uploads":         {10 * time.Second, func(s int) string { return fmt.Sprint(min(s, 50)) }, []int{70}},
 		"endless uploads": {10 * time.Second, func(s int) string { return fmt.Sprint(s) }, []int{102}},
@@ -81,9 +81,31 @@ func TestStartsWhenDataSettle(t *testing.T) {
 	}
 }
 
+// TestDefaultWaitsForWriter: without settle, a file that is still growing starts no run. A marker or a job's result is whole at once.
+func TestDefaultWaitsForWriter(t *testing.T) {
+	marked := triggeredJob("/in", time.Minute, 0)
+	marked.Trigger.When = "_SUCCESS"
+	for name, c := range map[string]struct {
+		job      *sheaf.Job
+		min, max int
+	}{
+		"files":       {triggeredJob("/in", time.Minute, 0), 305, 310},
+		"quick polls": {triggeredJob("/in", 2*time.Second, 0), 12, 14},
+		"marker":      {marked, 2, 2},
+		"result":      {triggeredJob("job://first/out", time.Minute, 0), 2, 2},
+	} {
+		growth := 5 * int(time.Duration(c.job.Trigger.Poll).Seconds())
+		got, _ := simulate(c.job, &state.Standing{Name: "job"}, 400, func(s int) string { return fmt.Sprint(min(s, growth)) })
+		if len(got) == 0 || got[0] < c.min || got[0] > c.max {
+			t.Errorf("%s: got starts at %v, want the first between %d and %d", name, got, c.min, c.max)
+		}
+	}
+}
+
 // TestRunsFollowEachOther: a change during a run starts the next one when it ends, not at the next poll.
 func TestRunsFollowEachOther(t *testing.T) {
 	job, x := triggeredJob("s3://a/", time.Second, 0), &state.Standing{Name: "job"}
+	job.Trigger.When = "_SUCCESS"
 	got, _ := simulate(job, x, 30, func(s int) string { return fmt.Sprint(min(s, 12)) })
 	if !slices.Equal(got, []int{2, 7, 12}) {
 		t.Errorf("got starts at %v, want [2 7 12]", got)
@@ -136,7 +158,7 @@ func TestFailuresAreRecordedOnce(t *testing.T) {
 	if recorded != 1 || polls > 50 {
 		t.Errorf("got %d polls and %d records, want at most 50 and 1", polls, recorded)
 	}
-	if !j.Observe(x.Data, digest("new"), false, now) {
+	if j.Observe(x.Data, digest("new"), false, now); !j.Observe(x.Data, digest("new"), false, now.Add(defaultQuiet)) {
 		t.Error("got no start after the failures, want one")
 	}
 }
