@@ -133,3 +133,31 @@ func TestLinksInDirectoryItems(t *testing.T) {
 		}
 	})
 }
+
+// TestLinkToSecret: a folder from somebody else does not bring the user's key into a result. Data in a hidden directory is no secret.
+func TestLinkToSecret(t *testing.T) {
+	t.Parallel()
+	for _, split := range []string{`split { glob = "**/*.txt" }`, ""} {
+		for _, c := range []struct {
+			link, target string
+			code         int
+		}{
+			{"in/sub/a.txt", "../../../.cache/data/a.txt", 0},
+			{"in/sub/a.txt", "../../../.ssh/a.txt", 3},
+			{"in/sub/a.txt", "../../../keys/a.txt", 3},
+			{"in/sub/keys", "../../../keys", 3},
+		} {
+			p := newProject(t)
+			p.write("../.cache/data/a.txt", "public\n")
+			p.write("../.ssh/a.txt", "private\n")
+			p.write("../keys/a.txt", "-----BEGIN PRIVATE KEY-----\nprivate\n")
+			p.write("in/sub/b.txt", "")
+			p.link(c.link, c.target)
+			p.write("p.hcl", "job \"a\" {\ninput \"in\" { source = \"in\" }\n"+split+"\nshell = \"find in/ -name a.txt -exec cat {} +\"\n}")
+			got := p.run("state", c.code, "run", "p.hcl")
+			if want := map[int]string{0: "public", 3: "/a.txt"}[c.code]; !strings.Contains(got, want) || strings.Contains(got, "private") {
+				t.Errorf("%s with %q: got %q, want %q and no key", c.target, split, got, want)
+			}
+		}
+	}
+}

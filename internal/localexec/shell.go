@@ -27,6 +27,8 @@ type Shell struct {
 	Env []string
 	// FollowDirLinks lets inputs have links to directories. The agent must be the only node of its jobs.
 	FollowDirLinks bool
+	// MayFollow, if set, restricts the links that lead out of an input.
+	MayFollow func(input, target string) bool
 	// Unfollowed has the absolute paths of results and state, which no link in an input may lead into or above.
 	Unfollowed []string
 	// OriginalPath and FormerDirs are as in source.Config.

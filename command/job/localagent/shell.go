@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // Shell makes exec tasks behave like commands of the caller's shell.
@@ -21,7 +22,8 @@ func PipelineShell(cores int) *Shell {
 		_, err := os.Stat(dir)
 		return err != nil
 	})
-	return &Shell{Env: os.Environ(), Cores: cores, FollowDirLinks: true, Unfollowed: state, SparesHome: true}
+	return &Shell{Env: os.Environ(), Cores: cores, FollowDirLinks: true, Unfollowed: state, SparesHome: true,
+		MayFollow: func(input, target string) bool { return !ignore.LinksToSecret(input, target) }}
 }
 
 // ShellResources returns the resources of a task that needs that many cores, and has no limit but that of its memory, if it is not 0.
