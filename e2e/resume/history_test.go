@@ -134,7 +134,11 @@ type history struct {
 	edits   int
 	started bool
 	deleted bool
+
+	overwritten []string // the outputs that the user has replaced by overwrittenOutput
 }
+
+const overwrittenOutput = "another end\n"
 
 func (h *history) play() {
 	for range 7 {
@@ -163,6 +167,11 @@ func (h *history) play() {
 	got := h.mustRun(h.withFlags("-resume -prune -q"))           // what the user has to act on is printed even so
 	if h.deleted && strings.Contains(got.Stderr, "is kept in") { // after kill -9, nobody knows that no task deleted the item
 		h.mustRun("rm -r out/.sheaf-kept-*")
+	}
+	for _, name := range h.overwritten { // -prune keeps what the user has edited
+		if h.tree()[name] == overwrittenOutput && strings.Contains(got.Stderr, "remove them yourself") {
+			h.check(os.Remove(h.path(name)))
+		}
 	}
 	fresh := newProject(h.t, h.inputs)
 	want := fresh.mustRun(h.withFlags(""))
@@ -266,7 +275,8 @@ func (h *history) edit() {
 		if outputs, _ := filepath.Glob(h.path("out/[^.]*")); len(outputs) > 0 {
 			h.t.Logf("delete or overwrite %s", outputs[0])
 			if info, err := os.Stat(outputs[0]); err == nil && !info.IsDir() && h.edits%2 == 0 {
-				h.check(os.WriteFile(outputs[0], []byte("another end\n"), 0o644))
+				h.check(os.WriteFile(outputs[0], []byte(overwrittenOutput), 0o644))
+				h.overwritten = append(h.overwritten, "out/"+filepath.Base(outputs[0]))
 			} else {
 				h.check(os.RemoveAll(outputs[0]))
 			}
@@ -330,10 +340,11 @@ func (h *history) attempt() {
 	}
 }
 
-// checkCode checks the exit code of an attempt. -only-failed rejects a list from which an unfinished item was deleted.
+// checkCode checks the exit code of an attempt. -only-failed rejects a list from which an unfinished item was deleted, and one in
+// which the outputs of finished rows would get other numbers.
 func (h *history) checkCode(got, want int, stderr string) {
 	h.t.Helper()
-	if h.deleted && strings.Contains(stderr, "the list lacks") {
+	if h.deleted && strings.Contains(stderr, "the list lacks") || h.name == "rows" && strings.Contains(stderr, "{#} has changed") {
 		want = 2
 	}
 	if got != want {
