@@ -72,6 +72,8 @@ type scenario struct {
 	appends bool
 	// unnamed means that only a trace links the outputs in res to their items, so all runs have one.
 	unnamed bool
+	// chained means that tasks read what earlier ones have written. Without a trace, -resume would ask, so all runs have one.
+	chained bool
 	// packs means that each batch writes one file, named after its first item. Together they have the records of a run from nothing.
 	packs bool
 }
@@ -96,7 +98,7 @@ var scenarios = []scenario{
 		line: `(echo name,v; for f in in/*/*.txt; do echo "${f%.txt},$(cat "$f")"; done) >../rows.csv; ` +
 			`agent run FLAGS -rows ../rows.csv -ignore 'in/*/*.txt' -- ` + // otherwise -resume asks whether a plain run has read them
 			`'echo {v} >{name}.v; ./work.sh pause - "$(printf %s.txt {name})"'`},
-	{name: "commands", reverts: true,
+	{name: "commands", reverts: true, chained: true,
 		line: `(for f in in/*/*.txt; do printf 'cat %q >%q.s; ./work.sh print - %q\n' "$f" "$f" "$f"; done; ` +
 			`printf cat; printf ' %q.s' in/*/*.txt; echo ' >all'; echo 'cat all >final') >../list; agent run FLAGS -j 1 -- {} <../list`},
 	{name: "unnamed", unnamed: true,
@@ -313,7 +315,7 @@ func (h *history) editPart() {
 func (h *history) attempt() {
 	flags := []string{"-resume", "-resume", "-resume", "-only-failed"}[h.random.IntN(4)]
 	if !h.started {
-		if flags, h.started = "", true; h.unnamed {
+		if flags, h.started = "", true; h.unnamed || h.chained {
 			flags = "-resume"
 		}
 	}

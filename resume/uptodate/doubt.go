@@ -28,6 +28,10 @@ func (c *comparer) findDoubt(verdict deps.Verdict) error {
 		return sheaf.Invalid.Errorf("%q has changed, and the finished items ran without a trace of what they read", path).
 			WithHintf("if the change affects their results, %s; if not, %s", phrase.RemedyRerun, phrase.RemedyAccept)
 	}
+	if path := c.findChained(verdict); path != "" {
+		return sheaf.Invalid.Errorf("a command that has to run may write %q, and later ones ran without a trace of what they read", path).
+			WithHintf("if that affects their results, %s; if not, %s", phrase.RemedyRerun, phrase.RemedyAccept)
+	}
 	return nil
 }
 

@@ -72,6 +72,7 @@ type Plan struct {
 	Sweep    bool // the items are combinations, and {out} is named after their values
 	Single   bool // the only item has no name and no files: the command runs once
 	Commands bool // the items are scripts
+	InOrder  bool // each task starts after the one before it has ended
 	Numbered bool // the command line has the number of the unit
 	// IgnoresKey says that the units are single rows whose command lines do not depend on Key after all. Signatures still have it, so
 	// that they are the same in all releases.
