@@ -36,15 +36,16 @@ type Job struct {
 	Version     uint64 // of the standing job, to which the settings belong
 	poll        time.Duration
 	settle      time.Duration
-	maxWait     time.Duration // for the data to settle
-	resultsOnly bool          // every input that starts the job is the result of another job
-	phase       uint64        // spreads the polls of jobs with the same interval
+	hasMarker   bool
+	resultsOnly bool   // every input that starts the job is the result of another job
+	phase       uint64 // spreads the polls of jobs with the same interval
 
 	next          time.Time // when to poll; the zero time waits for an event
 	lastPoll      time.Time
 	data          []state.InputDigest // found by the latest poll, if they differ from those of the latest start
 	stableSince   time.Time           // when they last changed
 	changedAt     time.Time           // when they first differed
+	restlessSince time.Time           // when the changes began after which they have not settled yet
 	problem       string              // why the latest poll started nothing
 	failingSince  time.Time           // when the polls began to fail
 	backoff       time.Duration
@@ -75,10 +76,7 @@ func New(x *state.Standing, job *sheaf.Job, submitted bool, now time.Time) *Job 
 // Update applies the settings of a changed job.
 func (j *Job) Update(x *state.Standing, job *sheaf.Job) {
 	j.Version, j.poll, j.settle = x.Version, max(time.Duration(job.Trigger.Poll), time.Second), time.Duration(job.Trigger.Settle)
-	j.resultsOnly, j.maxWait = job.FollowsOnly(), maxSettleFactor*j.settle
-	if j.settle == 0 && job.Trigger.When == "" && !j.resultsOnly { // nothing else shows that a file is whole
-		j.settle, j.maxWait = min(j.poll, defaultQuiet), maxSettleFactor*j.poll
-	}
+	j.resultsOnly, j.hasMarker = job.FollowsOnly(), job.Trigger.When != ""
 }
 
 // nextSlot returns the next of the job's own times to poll, which are interval apart. Jobs with the same interval are spread over it in
@@ -117,8 +115,9 @@ func (j *Job) scheduleNext(now time.Time) {
 }
 
 // Observe records the data that a poll found, and reports whether to start a run on them. before are those of the last run.
-// busy says that a run of the job is unfinished: the next one follows it.
-func (j *Job) Observe(before, data []state.InputDigest, busy bool, now time.Time) (start bool) {
+// isPoll says that only a change of the job's own files would be the reason. busy says that a run of the job is unfinished: the next one
+// follows it.
+func (j *Job) Observe(before, data []state.InputDigest, isPoll, busy bool, now time.Time) (start bool) {
 	j.lastPoll = now
 	j.scheduleNext(now)
 	if !j.differs(before, data) {
@@ -129,10 +128,15 @@ func (j *Job) Observe(before, data []state.InputDigest, busy bool, now time.Time
 		j.changedAt = now
 	}
 	if !slices.EqualFunc(j.data, data, sameDigest) {
-		j.data, j.stableSince = data, now
+		j.data, j.stableSince, j.restlessSince = data, now, cmp.Or(j.restlessSince, now)
 	}
-	if settled := j.settleTime(); now.Before(settled) {
+	quiet, limit := j.settleDelays(isPoll)
+	settled, last := j.stableSince.Add(quiet), j.restlessSince.Add(limit)
+	if !now.Before(settled) {
+		j.restlessSince = time.Time{}
+	} else if now.Before(last) {
 		j.Wake(settled)
+		j.Wake(last)
 		j.clearFailures()
 		return false
 	}
@@ -141,7 +145,7 @@ func (j *Job) Observe(before, data []state.InputDigest, busy bool, now time.Time
 
 // Started records that a run was started on the data.
 func (j *Job) Started() {
-	j.data, j.changedAt = nil, time.Time{}
+	j.data, j.changedAt, j.restlessSince = nil, time.Time{}, time.Time{}
 	j.clearFailures()
 }
 
@@ -153,13 +157,12 @@ func (j *Job) clearFailures() {
 // Pending reports whether the data changed since the latest start.
 func (j *Job) Pending() bool { return !j.changedAt.IsZero() }
 
-// settleTime returns when the changed data may start a run.
-func (j *Job) settleTime() time.Time {
-	quiet, last := j.stableSince.Add(j.settle), j.changedAt.Add(j.maxWait)
-	if last.Before(quiet) {
-		return last
+// settleDelays returns how long changed data must stay the same before they start a run, and how long a start waits for that at most.
+func (j *Job) settleDelays(isPoll bool) (quiet, limit time.Duration) {
+	if j.settle == 0 && isPoll && !j.hasMarker && !j.resultsOnly { // nothing else shows that a file is whole
+		return min(j.poll, defaultQuiet), maxSettleFactor * j.poll
 	}
-	return quiet
+	return j.settle, maxSettleFactor * j.settle
 }
 
 func sameDigest(a, b state.InputDigest) bool {

@@ -38,7 +38,7 @@ func simulate(job *sheaf.Job, x *state.Standing, until int, content func(second 
 		second := int(now.Sub(begin) / time.Second)
 		polls = append(polls, second)
 		data := digest(content(second))
-		if j.Observe(x.Data, data, now.Before(ends), now) {
+		if j.Observe(x.Data, data, true, now.Before(ends), now) {
 			started = append(started, second)
 			x.Data, ends = data, now.Add(5*time.Second)
 			j.Started()
@@ -102,6 +102,25 @@ func TestDefaultWaitsForWriter(t *testing.T) {
 	}
 }
 
+// TestSlicesDoNotWait: a backfill or a new result has other digests for each slice, but no file is being written.
+func TestSlicesDoNotWait(t *testing.T) {
+	j := New(&state.Standing{Name: "job"}, triggeredJob("/in", time.Minute, 0), true, begin)
+	if !j.Observe(digest("monday"), digest("tuesday"), false, false, begin) {
+		t.Error("got no start, want one at once")
+	}
+}
+
+// TestLongRunDoesNotUseUpTheWait: data that had settled while a run was busy must settle again after a further change.
+func TestLongRunDoesNotUseUpTheWait(t *testing.T) {
+	j := New(&state.Standing{Name: "job"}, triggeredJob("/in", time.Minute, 0), true, begin)
+	j.Observe(digest("a"), digest("b"), true, true, begin)
+	j.Observe(digest("a"), digest("b"), true, true, begin.Add(time.Minute))
+	end := begin.Add(time.Hour)
+	if j.Observe(digest("a"), digest("c"), true, false, end) || !j.Observe(digest("a"), digest("c"), true, false, end.Add(defaultQuiet)) {
+		t.Errorf("want a start %v after the last change, and none before", defaultQuiet)
+	}
+}
+
 // TestRunsFollowEachOther: a change during a run starts the next one when it ends, not at the next poll.
 func TestRunsFollowEachOther(t *testing.T) {
 	job, x := triggeredJob("s3://a/", time.Second, 0), &state.Standing{Name: "job"}
@@ -122,7 +141,7 @@ func TestPollsAreSpread(t *testing.T) {
 		x := &state.Standing{Name: fmt.Sprint(i), Data: digest("old")}
 		j := New(x, job, false, begin)
 		first[int(j.Next().Sub(begin)/time.Second)]++
-		j.Observe(x.Data, digest("old"), false, j.Next())
+		j.Observe(x.Data, digest("old"), true, false, j.Next())
 		second[int(j.Next().Sub(begin)/time.Second)-60]++
 	}
 	for s := range 60 {
@@ -135,7 +154,7 @@ func TestPollsAreSpread(t *testing.T) {
 	if wait := j.Next().Sub(begin); wait > resultsPollWindow {
 		t.Errorf("new leader: got a poll after %v, want at most %v", wait, resultsPollWindow)
 	}
-	if j.Observe(x.Data, digest("old"), false, begin); !j.Next().IsZero() {
+	if j.Observe(x.Data, digest("old"), true, false, begin); !j.Next().IsZero() {
 		t.Errorf("got another poll at %v, want none", j.Next())
 	}
 }
@@ -158,7 +177,7 @@ func TestFailuresAreRecordedOnce(t *testing.T) {
 	if recorded != 1 || polls > 50 {
 		t.Errorf("got %d polls and %d records, want at most 50 and 1", polls, recorded)
 	}
-	if j.Observe(x.Data, digest("new"), false, now); !j.Observe(x.Data, digest("new"), false, now.Add(defaultQuiet)) {
+	if j.Observe(x.Data, digest("new"), true, false, now); !j.Observe(x.Data, digest("new"), true, false, now.Add(defaultQuiet)) {
 		t.Error("got no start after the failures, want one")
 	}
 }
