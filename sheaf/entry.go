@@ -59,3 +59,7 @@ func StatIdentity(size, mtime int64) string {
 	var b [48]byte
 	return string(strconv.AppendInt(append(strconv.AppendInt(append(b[:0], "stat:"...), size, 10), ':'), mtime, 10))
 }
+
+// EscapeHint is the remedy for an EntryEscape. Even a node that follows links out of a source has one for a secret, also below a linked
+// directory.
+const EscapeHint = "no link brings in a secret such as .env, even with its directory: put the file itself there, or widen the source"

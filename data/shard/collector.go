@@ -212,7 +212,7 @@ func (r *Rule) badEntryError(e *sheaf.Entry, dir string) error {
 			"remove it, or match files instead of directories, with a glob that excludes it"
 	}
 	if e.Kind == sheaf.EntryEscape {
-		hint = "put the file itself there, or widen the source; or " + hint
+		hint = sheaf.EscapeHint + "; or " + hint
 	}
 	return sheaf.Invalid.New(msg).WithField(r.field + ".glob").WithHint(hint)
 }

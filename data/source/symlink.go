@@ -13,7 +13,7 @@ const maxLinks = 40
 
 var (
 	// resolve returns errEscape for a path that leads out of the source.
-	errEscape = sheaf.Invalid.New("the link leads out of the source").WithHint("put the file itself there, or widen the source")
+	errEscape = sheaf.Invalid.New("the link leads out of the source").WithHint(sheaf.EscapeHint)
 	// resolve returns errLoop after maxLinks links.
 	errLoop = sheaf.Invalid.New("the link is part of a loop")
 )
