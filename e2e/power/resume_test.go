@@ -38,6 +38,7 @@ func resumeCases(root string) (cases []resumeCase) {
 			add("out", "out/a.in", "{out}", "-o", "out")
 			add("traced", "copy", "copy", "-resume")
 			add("untraced", "a.copy", "{.}.copy")
+			add("named", "res/a.copy", "res/{.}.copy")
 		}
 	}
 	return cases
@@ -53,6 +54,7 @@ func TestResume(t *testing.T) {
 			cases := resumeCases(d.dir)
 			for _, c := range cases {
 				harness.WriteFile(t, filepath.Join(c.dir, "a.in"), c.content)
+				harness.WriteFile(t, filepath.Join(c.dir, "res/README"), "")
 			}
 			d.run("sync", "-f", d.dir) // the user created them long ago
 			for _, c := range cases {
@@ -76,6 +78,20 @@ func TestResume(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestReadersFollowARepeatedTask: a sparse file looks damaged, and its task may write other bytes the next time.
+func TestReadersFollowARepeatedTask(t *testing.T) {
+	t.Parallel()
+	c, state := resumeCase{dir: harness.TempDir(t), args: []string{"-resume", "-j", "1", "--", "sh", "{}"}}, harness.TempDir(t)
+	harness.WriteFile(t, filepath.Join(c.dir, "1.in"), "date +%s%N > image; truncate -s 1M image")
+	harness.WriteFile(t, filepath.Join(c.dir, "2.in"), "head -n 1 image > head")
+	c.run(t, state, nil)
+	before := harness.ReadFile(t, c.dir, "head")
+	log := c.run(t, state, reboot(t))
+	if got := harness.ReadFile(t, c.dir, "head"); got == before || !strings.HasPrefix(harness.ReadFile(t, c.dir, "image"), got) {
+		t.Errorf("got %q, want the first line of the new image\n%s", got, log)
 	}
 }
 

@@ -29,13 +29,13 @@ type comparer struct {
 	originals *originals
 	variables *variables
 	edited    map[uint64]stamp.Stamp // see isEditedBySibling
-	unsynced  journal.Period         // see findUnsynced
+	lost      *lostWrites
 }
 
 func newComparer(r *run, e *Earlier, list *itemList, command *commandState) *comparer {
 	e.fallback.BelongsToItems = newItemFiles(r, e.fallback.Products)
 	return &comparer{run: r, earlier: e, list: list, change: command.change, former: newFormerParts(command), fallback: e.fallback,
-		originals: newOriginals(r), variables: newVariables(r, &e.history), unsynced: findUnsynced(&e.history)}
+		originals: newOriginals(r), variables: newVariables(r, &e.history), lost: newLostWrites(r, e, list)}
 }
 
 // hasStaleCheckpoints reports whether checkpoints exist and are invalid. They have no trace, so a change to any script, or to an

@@ -106,7 +106,7 @@ func (c *comparer) wouldRepeat(s *journal.TaskRecord) bool {
 	case s.ConsumedItems(), c.run.opts.Mode == OnlyFailed:
 		return false
 	case s.IsPinned():
-	case c.compareCommand(s, t) != "", c.revalidateOutputs(s) != "":
+	case c.compareCommand(s, t) != "", c.revalidateOutputs(s) != "", c.lost.find(s, t) != "":
 		return true
 	}
 	return s.AnyMember(func(m *journal.Member) bool {

@@ -91,7 +91,7 @@ func (r *revision) revise(s *journal.TaskRecord, difference deps.Difference) {
 	if mentions := r.run.plan.Mentions; mentions != nil && !s.ModifiedItems() && len(c.items) == 1 && mentions(c.items[0]) {
 		s.Reason = "its result mentions the former directory"
 	}
-	s.Reason = cmp.Or(s.Reason, r.compare.findLostWrite(s, t))
+	s.Reason = cmp.Or(s.Reason, r.compare.lost.find(s, t))
 	switch {
 	case len(c.items) == 0 || slices.Max(c.items) < 0:
 		if s.KeepsFormerParts() {
