@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
@@ -158,6 +159,9 @@ func TestLeaderFirst(t *testing.T) {
 		if got := received.Load(); want != "" && got != want {
 			t.Errorf("request: got server %v, want %s", got, want)
 		}
+		closing, cancel := context.WithTimeout(t.Context(), waitTimeout)
+		defer cancel()
+		conn.WaitForStateChange(closing, connectivity.Ready) // until the last leader's connection is closed
 		_, err = grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{}, grpc.WaitForReady(true))
 		if status.Code(err) != codes.Unknown || want != "" && status.Convert(err).Message() != want+" for eu" {
 			t.Errorf("call: got %v, want a response from %s", err, want)

@@ -52,8 +52,8 @@ func (s *serviceConn) follow(best *server) {
 }
 
 // Connect returns the connection to the gRPC services that a region's leader offers to regions. It follows the leader:
-// when another server becomes leader, calls in progress fail, and new ones go there. All callers share the connection, so
-// they must not close it. The called service learns the name of this region from Caller.
+// a moment after another server becomes leader, calls in progress fail, and new ones go there. All callers share the
+// connection, so they must not close it. The called service learns the name of this region from Caller.
 func (f *Federation) Connect(region string) (*grpc.ClientConn, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
