@@ -172,7 +172,7 @@ lint: $(TOOLS)/golangci-lint $(TOOLS)/actionlint $(PAGE_TOOLS) lint-packages ## 
 	e2e/page/node_modules/.bin/eslint -c e2e/page/eslint.config.js ui/page e2e/page/*.*js
 
 $(PAGE_TOOLS): e2e/page/package-lock.json | lint-packages
-	cd e2e/page && npm ci --no-audit --no-fund --ignore-scripts --loglevel=error
+	cd e2e/page && npm ci --engine-strict --no-audit --no-fund --ignore-scripts --loglevel=error
 
 pictures: build test-tools ## retake the screenshots of docs/monitoring.md
 	$(AS_ROOT) SHEAF_PICTURES=$(CURDIR)/docs/page $(GO) test $(TEST_FLAGS) -count 1 -run 'TestPage$$' ./e2e/page

@@ -24,6 +24,9 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
+      - uses: actions/setup-node@v5
+        with:
+          node-version-file: e2e/page/package.json
       - uses: mamba-org/setup-micromamba@v2 # for Kubo, which Debian and Ubuntu lack
       # Tests without root create user namespaces, which Ubuntu restricts.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0

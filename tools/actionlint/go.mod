@@ -1,7 +1,7 @@
 // The linter of the workflows, in a module of its own: it pins a release candidate of a YAML library.
 module github.com/sheaf-run/agent/tools/actionlint
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/rhysd/actionlint/cmd/actionlint
 

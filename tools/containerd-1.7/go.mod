@@ -1,7 +1,7 @@
 // A containerd that clients of Sheaf use, for make vm-test.
 module github.com/sheaf-run/agent/tools/containerd-1.7
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/containerd/containerd/cmd/containerd

@@ -33,9 +33,7 @@ func WatchAll(ctx context.Context, ui *output.UI, c *api.Client, runs []sheaf.Ru
 	terminal := !ui.Structured() && output.IsTerminal(ui.Stderr)
 	if terminal {
 		refresh = terminalRefresh
-		d := &terminalDisplay{ui: ui}
-		d.start(b.lines)
-		defer d.close()
+		defer newScreen(ui.Stderr, b.lines).close()
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for i, run := range runs {

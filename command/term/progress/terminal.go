@@ -10,8 +10,6 @@ import (
 	"unicode/utf8"
 
 	"charm.land/lipgloss/v2"
-	"github.com/vbauerster/mpb/v8"
-	"github.com/vbauerster/mpb/v8/decor"
 	"golang.org/x/term"
 
 	"github.com/sheaf-run/agent/command/term/output"
@@ -21,15 +19,11 @@ import (
 
 // terminalDisplay shows a run's progress in lines that are redrawn in place.
 type terminalDisplay struct {
-	ui       *output.UI
-	progress *mpb.Progress
-	bar      *mpb.Bar
+	*screen
+	ui *output.UI
 
 	mu      sync.Mutex
 	summary sheaf.RunSummary
-
-	writeMu sync.Mutex // held while writing above the display, and while closing it
-	closed  bool
 }
 
 const (
@@ -46,59 +40,14 @@ const (
 
 func newTerminalDisplay(ui *output.UI) *terminalDisplay {
 	d := &terminalDisplay{ui: ui}
-	d.start(d.lines)
+	d.screen = newScreen(ui.Stderr, d.lines)
 	return d
-}
-
-// start begins to redraw the display. lines must return at least one line.
-func (d *terminalDisplay) start(lines func() []string) {
-	d.progress = mpb.New(mpb.WithOutput(carriageReturnWriter{d.ui.Stderr}), mpb.WithAutoRefresh())
-	otherLines := mpb.BarFillerFunc(func(w io.Writer, _ decor.Statistics) error {
-		for _, line := range lines()[1:] {
-			if _, err := fmt.Fprintln(w, line); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	firstLine := mpb.BarFillerFunc(func(w io.Writer, _ decor.Statistics) error {
-		_, err := io.WriteString(w, lines()[0])
-		return err
-	})
-	d.bar = d.progress.MustAdd(1, firstLine, mpb.BarFillerTrim(), mpb.BarExtender(otherLines, false), mpb.BarRemoveOnComplete())
-}
-
-// carriageReturnWriter moves the cursor to the first column before every frame, because an echoed ^C moves it away.
-type carriageReturnWriter struct{ out io.Writer }
-
-func (w carriageReturnWriter) Write(p []byte) (int, error) {
-	n, err := w.out.Write(append([]byte{'\r'}, p...))
-	return max(n-1, 0), err
 }
 
 func (d *terminalDisplay) update(s sheaf.RunSummary) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.summary = s
-}
-
-func (d *terminalDisplay) close() {
-	d.writeMu.Lock()
-	defer d.writeMu.Unlock()
-	d.bar.Abort(true)
-	d.progress.Wait()
-	d.closed = true
-}
-
-// writeAbove writes whole lines above the display. Once that is closed, it writes them to w, which is the same terminal.
-func (d *terminalDisplay) writeAbove(w io.Writer, lines string) error {
-	d.writeMu.Lock()
-	defer d.writeMu.Unlock()
-	if !d.closed {
-		w = d.progress
-	}
-	_, err := io.WriteString(w, lines)
-	return err
 }
 
 func (d *terminalDisplay) lines() []string {
