@@ -144,11 +144,11 @@ func TestAccesses(t *testing.T) {
 	needs.Programs(t, "python3")
 	for script, want := range map[string]string{
 		"cat a; test -e no; cat .cache/x /etc/passwd": "probe-absent:no read:a",
-		"cd d; cat ../a x":                            "probe:d read:a read:d/x",
-		"cat k":                                       "probe:l read:d/x read:k",
-		"cat l/../a":                                  "probe:d probe:l read:a",
-		"./s":                                         "run:bin/cat2 run:s",
-		"PATH=$PWD/bin:$PATH; cat2 a":                 "find:bin/cat2 read:a",
+		"cd d; cat ../a x":            "probe:d read:a read:d/x",
+		"cat k":                       "probe:l read:d/x read:k",
+		"cat l/../a":                  "probe:d probe:l read:a",
+		"./s":                         "run:bin/cat2 run:s",
+		"PATH=$PWD/bin:$PATH; cat2 a": "find:bin/cat2 read:a",
 		"echo >n; echo >>n; echo >>log; echo >null":                            "append:log probe:null truncate:n",
 		"exec 3<>a; exec 4<>t.csv; echo 2 >&4":                                 "read:a write:t.csv",
 		"exec 3>>a; echo >no/such; mkdir d":                                    "idle:a probe-absent:no/such probe:d",

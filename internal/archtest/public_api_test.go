@@ -1,8 +1,9 @@
 package archtest
 
 import (
+	"archive/zip"
 	"bytes"
-	"compress/gzip"
+	"errors"
 	"flag"
 	"go/token"
 	"go/types"
@@ -21,8 +22,8 @@ var recordAPI = flag.String("record-api", "", "first store the public API of a r
 var publicPackages = []string{"./api", "./sheaf", "./drivers", "./drivers/plugin", "./drivers/driverpb", "./drivers/drivertest",
 	"./drivers/mount", "./drivers/oomscore"}
 
-// releasedAPI has the export data of the last release.
-const releasedAPI = "testdata/public_api.gz"
+// releasedAPI has the export data of each of these packages in the last release.
+const releasedAPI = "testdata/public_api.zip"
 
 // TestPublicAPIStaysCompatible fails if a program that was written against the last release would no longer compile.
 func TestPublicAPIStaysCompatible(t *testing.T) {
@@ -60,33 +61,41 @@ func loadAPI(t *testing.T, dir string) []*types.Package {
 func writeAPI(t *testing.T, file, dir string) {
 	t.Helper()
 	var data bytes.Buffer
-	w, _ := gzip.NewWriterLevel(&data, gzip.BestCompression) // the level is valid
-	packages := loadAPI(t, dir)
-	err := gcexportdata.WriteBundle(w, token.NewFileSet(), packages) // without positions, which have the machine's paths
-	if err == nil {
-		err = w.Close()
+	archive := zip.NewWriter(&data)
+	for _, p := range loadAPI(t, dir) {
+		w, err := archive.Create(p.Path())
+		if err == nil {
+			err = gcexportdata.Write(w, token.NewFileSet(), p) // without positions, which have the machine's paths
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
-	if err == nil {
-		err = os.WriteFile(file, data.Bytes(), 0o644)
-	}
-	if err != nil {
+	if err := errors.Join(archive.Close(), os.WriteFile(file, data.Bytes(), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func readAPI(t *testing.T, file string) []*types.Package {
 	t.Helper()
-	data, err := os.ReadFile(file)
+	archive, err := zip.OpenReader(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := gzip.NewReader(bytes.NewReader(data))
-	if err != nil {
-		t.Fatal(err)
-	}
-	packages, err := gcexportdata.ReadBundle(r, token.NewFileSet(), map[string]*types.Package{})
-	if err != nil {
-		t.Fatalf("%s: %v", file, err)
+	defer archive.Close()
+	var packages []*types.Package
+	imports := map[string]*types.Package{}
+	for _, f := range archive.File {
+		r, err := f.Open()
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := gcexportdata.Read(r, token.NewFileSet(), imports, f.Name)
+		r.Close()
+		if err != nil {
+			t.Fatalf("%s: %v; if its format is outdated, store it again with -record-api", file, err)
+		}
+		packages = append(packages, p)
 	}
 	return packages
 }
