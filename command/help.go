@@ -13,8 +13,8 @@ import (
 
 func init() { cobra.AddTemplateFunc("flagSections", flagSections) }
 
-// flagLine matches a line of flag usages, with the text behind the dashes and the description.
-var flagLine = lazy.Regexp(`^ {2}(-h, | {4})--(.*?) {3,}(.*)$`)
+// flagLine matches a line of flag usages, with the text behind the dashes and the description. It skips the values of a switch.
+var flagLine = lazy.Regexp(`^ {2}(-h, | {4})--(.*?)(?:\[=true\|false\])? {3,}(.*)$`)
 
 // oneDash rewrites flag usages with a single dash, as this program documents them.
 func oneDash(usages string) string {

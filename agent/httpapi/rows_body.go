@@ -137,11 +137,9 @@ func (a *API) extractRows(path ...string) func(huma.Context, func(huma.Context))
 			}
 		}()
 		err := c.value(path)
+		var table *rows.Encoded
 		if err == nil && c.table != nil {
-			var t *rows.Encoded
-			if t, err = c.table.Close(); err == nil {
-				hc = huma.WithValue(hc, tableKey{}, t)
-			}
+			table, err = c.table.Close()
 		}
 		var rejection *sheaf.Error
 		var tooLong *http.MaxBytesError
@@ -159,7 +157,7 @@ func (a *API) extractRows(path ...string) func(huma.Context, func(huma.Context))
 			io.Reader
 			io.Closer
 		}{io.MultiReader(bytes.NewReader(c.rest), c.in), r.Body}
-		next(hc)
+		next(huma.WithValue(hc, tableKey{}, table)) // copies r
 	}
 }
 

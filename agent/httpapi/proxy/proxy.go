@@ -164,7 +164,12 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, transport http.R
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) { p.conf.WriteError(w, err) },
 	}
-	reverse.ServeHTTP(w, r)
+	out := *r
+	if hasBody(r) { // the proxy would close it before discardBody has read it
+		defer r.Body.Close()
+		out.Body = io.NopCloser(r.Body)
+	}
+	reverse.ServeHTTP(w, &out)
 	if linger {
 		discardBody(w, r)
 	}
