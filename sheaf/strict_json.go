@@ -3,6 +3,7 @@ package sheaf
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -19,7 +20,7 @@ func DecodeStrict(data []byte, v any) error {
 	if !utf8.Valid(data) {
 		return Invalid.New("the JSON is not valid UTF-8")
 	}
-	if err := checkKeys(data); err != nil {
+	if err := checkTokens(data); err != nil {
 		return err
 	}
 	dec := json.NewDecoder(bytes.NewReader(data))
@@ -30,51 +31,25 @@ func DecodeStrict(data []byte, v any) error {
 	return nil
 }
 
-// checkKeys checks the keys of all objects in one pass over the tokens.
-func checkKeys(data []byte) error {
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.UseNumber()
-	type level struct {
-		keys map[string]bool // nil in an array
-		next bool            // the next token is a key
-	}
-	var stack []level
+// checkTokens checks the keys, the depth and the end of a value in one pass. It leaves errors of syntax to the decoder.
+func checkTokens(data []byte) error {
+	dec := jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowInvalidUTF8(true)) // allows escapes of lone surrogates
 	for {
-		tok, err := dec.Token()
-		if errors.Is(err, io.EOF) && len(stack) == 0 {
+		_, err := dec.ReadToken()
+		syntax, _ := errors.AsType[*jsontext.SyntacticError](err)
+		switch {
+		case errors.Is(err, jsontext.ErrDuplicateName):
+			key := syntax.JSONPointer.LastToken()
+			return Invalid.Errorf("key %q is given twice", key).WithField(key).WithHint("give it once")
+		case err != nil:
 			return nil
-		}
-		if err != nil {
-			return decodeError(err)
-		}
-		if top := len(stack) - 1; top >= 0 && stack[top].keys != nil && stack[top].next {
-			if key, ok := tok.(string); ok {
-				if stack[top].keys[key] {
-					return Invalid.Errorf("key %q is given twice", key).WithField(key).WithHint("give it once")
-				}
-				stack[top].keys[key], stack[top].next = true, false
-				continue
-			}
-		}
-		switch tok {
-		case json.Delim('{'):
-			stack = append(stack, level{keys: map[string]bool{}, next: true})
-		case json.Delim('['):
-			stack = append(stack, level{})
-		case json.Delim('}'), json.Delim(']'):
-			stack = stack[:len(stack)-1]
-		}
-		if len(stack) > maxJSONDepth {
+		case dec.StackDepth() > maxJSONDepth:
 			return Invalid.New("the JSON is nested too deeply").WithLimit(fmt.Sprint(maxJSONDepth))
-		}
-		if d, ok := tok.(json.Delim); !ok || d == '}' || d == ']' {
-			if len(stack) == 0 {
-				if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-					return Invalid.New("there is other data after the JSON value")
-				}
-				return nil
+		case dec.StackDepth() == 0:
+			if _, err := dec.ReadToken(); !errors.Is(err, io.EOF) {
+				return Invalid.New("there is other data after the JSON value")
 			}
-			stack[len(stack)-1].next = true
+			return nil
 		}
 	}
 }

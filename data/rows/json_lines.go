@@ -3,6 +3,7 @@ package rows
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -136,45 +137,55 @@ var errTooWide = errors.New("the object has too many values")
 // parseObject returns the names and values of a JSON object, in order. Values that are not strings are text as written, and
 // null is empty.
 func parseObject(text []byte) (names, values []string, err error) {
-	d := json.NewDecoder(bytes.NewReader(text))
-	if t, err := d.Token(); err != nil || t != json.Delim('{') {
+	d := jsontext.NewDecoder(bytes.NewBuffer(text), jsontext.AllowDuplicateNames(true))
+	if t, err := d.ReadToken(); err != nil || t.Kind() != '{' {
 		return nil, nil, errors.New("this is not a JSON object")
 	}
-	for d.More() {
-		key, err := d.Token()
+	for {
+		key, err := d.ReadToken()
 		if err != nil {
-			return nil, nil, fmt.Errorf("this is not valid JSON: %w", err)
+			return nil, nil, objectError(err)
 		}
-		name := strings.TrimSpace(key.(string)) // keys are strings
+		if key.Kind() == '}' {
+			break
+		}
 		if len(names) == maxColumns {
 			return nil, nil, errTooWide
 		}
-		var raw json.RawMessage
-		if err := d.Decode(&raw); err != nil {
-			return nil, nil, fmt.Errorf("this is not valid JSON: %w", err)
+		names = append(names, strings.TrimSpace(key.String()))
+		value, err := readCell(d)
+		if err != nil {
+			return nil, nil, objectError(err)
 		}
-		value := string(raw)
-		switch raw[0] {
-		case '"':
-			if err := json.Unmarshal(raw, &value); err != nil {
-				return nil, nil, fmt.Errorf("this is not valid JSON: %w", err)
-			}
-		case 'n':
-			value = ""
-		case '{', '[':
-			var b bytes.Buffer
-			if err := json.Compact(&b, raw); err != nil {
-				return nil, nil, fmt.Errorf("this is not valid JSON: %w", err)
-			}
-			value = b.String()
-		}
-		names, values = append(names, name), append(values, value)
+		values = append(values, value)
 	}
-	if _, err := d.Token(); err != nil {
-		return nil, nil, errors.New("this object does not end")
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+	if _, err := d.ReadToken(); !errors.Is(err, io.EOF) {
 		return nil, nil, errors.New("there is more than one value in this line")
 	}
 	return names, values, nil
+}
+
+// readCell returns the next value as the text of a cell.
+func readCell(d *jsontext.Decoder) (string, error) {
+	raw, err := d.ReadValue()
+	if err != nil {
+		return "", err
+	}
+	switch raw.Kind() {
+	case '"':
+		raw, err = jsontext.AppendUnquote(nil, raw)
+	case 'n':
+		raw = nil
+	case '{', '[':
+		raw = raw.Clone()
+		err = raw.Compact()
+	}
+	return string(raw), err
+}
+
+func objectError(err error) error {
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New("this object does not end")
+	}
+	return fmt.Errorf("this is not valid JSON: %w", errors.Unwrap(err))
 }
