@@ -162,7 +162,7 @@ func TestHostileJSON(t *testing.T) {
 		"invalid UTF-8":    {strings.Replace(validJSON, `"j"`, "\"j\xff\"", 1), "", "0xff is not valid UTF-8", "", sheaf.Invalid},
 		"a NUL byte":       {strings.Replace(validJSON, `"j"`, "\"j\x00\"", 1), "", "NUL byte", "", sheaf.Invalid},
 		"half a surrogate": {strings.Replace(validJSON, `"j"`, `"\ud800"`, 1), "name", "name", "", sheaf.Invalid},
-		"two values":       {validJSON + validJSON, "", "after top-level value", "", sheaf.Invalid},
+		"two values":       {validJSON + validJSON, "", "other text after the job", "", sheaf.Invalid},
 		"cut off":          {validJSON[:len(validJSON)-1], "", "malformed JSON", "", sheaf.Invalid},
 	} {
 		job, err := ParseJSON([]byte(c.text), drivers)

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -45,8 +44,7 @@ func decodeJSONAt(src Source, start int, drivers map[string]sheaf.ConfigSchema) 
 		return nil, Diagnostics{diagnosticAt(src.Name, src.Data, offset, offset+1, p)}
 	}
 	job := &sheaf.Job{}
-	s := jsonScanner{src: src.Data, pos: start}
-	r.value(&s, "", reflect.ValueOf(job).Elem())
+	r.value(newJSONScanner(src.Data, start), "", reflect.ValueOf(job).Elem())
 	d := &decoder{file: src.Name, dir: src.Dir, home: src.Home, schemas: drivers, failedPaths: r.failedPaths}
 	for _, p := range explicitZeroErrors(job, r.isSet) {
 		if !d.hasError(p.Field) {
@@ -113,14 +111,12 @@ var (
 
 // value decodes the value at the scanner's position into v.
 func (r *jsonReader) value(s *jsonScanner, path string, v reflect.Value) {
-	s.skipSpace()
-	start := s.pos
-	first := s.src[s.pos]
+	start, first := s.start(), s.PeekKind()
 	r.positions[path] = [2]int{start, start + 1}
-	defer func() { r.positions[path] = [2]int{start, s.pos} }()
+	defer func() { r.positions[path] = [2]int{start, s.end()} }()
 	if first == 'n' && (v.Kind() == reflect.Pointer || v.Kind() == reflect.Slice || v.Kind() == reflect.Map ||
 		v.Kind() == reflect.Interface) {
-		s.skipValue()
+		s.value()
 		return
 	}
 	if v.Kind() == reflect.Pointer {
@@ -140,9 +136,9 @@ func (r *jsonReader) value(s *jsonScanner, path string, v reflect.Value) {
 		r.object(s, path, func(key, path string) {
 			f, ok := fields[key]
 			if !ok {
-				start := s.pos
-				s.skipValue()
-				r.positions[path] = [2]int{start, s.pos}
+				start := s.start()
+				s.value()
+				r.positions[path] = [2]int{start, s.end()}
 				r.report(path, sheaf.Invalid.New(sheaf.MsgUnknownKey+quoted(key)).
 					WithHint(didYouMean(key, slices.Collect(maps.Keys(fields)))))
 				return
@@ -189,28 +185,17 @@ func (r *jsonReader) value(s *jsonScanner, path string, v reflect.Value) {
 // object reads an object's keys; read must read or skip each value.
 func (r *jsonReader) object(s *jsonScanner, path string, read func(key, path string)) {
 	seen := map[string]bool{}
-	s.pos++
-	for s.skipSpace(); s.src[s.pos] != '}'; s.skipSpace() {
-		if s.src[s.pos] == ',' {
-			s.pos++
-			continue
-		}
-		start := s.pos
-		s.skipValue()
-		key, err := strconv.Unquote(string(s.src[start:s.pos]))
-		if err != nil {
-			_ = json.Unmarshal(s.src[start:s.pos], &key)
-		}
-		keyRange := [2]int{start, s.pos}
-		s.skipSpace()
-		s.pos++ // the colon
-		s.skipSpace()
+	s.token()
+	for s.PeekKind() != '}' {
+		start := s.start()
+		key := s.token()
+		keyRange := [2]int{start, s.end()}
 		field := key
 		if path != "" {
 			field = path + "." + key
 		}
 		if seen[key] {
-			s.skipValue()
+			s.value()
 			r.positions[field] = keyRange
 			r.report(field, sheaf.Invalid.Errorf("key %s is given twice", quoted(key)).WithHint("give it once"))
 			continue
@@ -218,24 +203,15 @@ func (r *jsonReader) object(s *jsonScanner, path string, read func(key, path str
 		seen[key] = true
 		read(key, field)
 	}
-	s.pos++
+	s.token()
 }
 
 func (r *jsonReader) array(s *jsonScanner, path string, read func(path string)) {
-	s.pos++
-	for n := 0; ; {
-		s.skipSpace()
-		switch s.src[s.pos] {
-		case ']':
-			s.pos++
-			return
-		case ',':
-			s.pos++
-		default:
-			read(fmt.Sprintf("%s[%d]", path, n))
-			n++
-		}
+	s.token()
+	for n := 0; s.PeekKind() != ']'; n++ {
+		read(fmt.Sprintf("%s[%d]", path, n))
 	}
+	s.token()
 }
 
 // jsonFields returns the fields of a struct by JSON key, including those of embedded structs.

@@ -12,9 +12,7 @@ import (
 
 // leaf decodes a value without keys, or with its own JSON form.
 func (r *jsonReader) leaf(s *jsonScanner, path string, v reflect.Value) {
-	start := s.pos
-	s.skipValue()
-	raw := s.src[start:s.pos]
+	raw := s.value()
 	err := json.Unmarshal(raw, v.Addr().Interface())
 	if err == nil && v.Kind() == reflect.Interface && (raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9') {
 		if n, _, err := big.ParseFloat(string(raw), 10, 512, big.ToNearestEven); err == nil {

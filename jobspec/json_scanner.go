@@ -2,113 +2,79 @@ package jobspec
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
+	"io"
 	"strconv"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// jsonScanner scans valid JSON.
+// jsonScanner reads JSON that checkJSONSyntax has accepted, and knows its offset in the file.
 type jsonScanner struct {
-	src []byte
-	pos int
+	*jsontext.Decoder
+	src   []byte
+	first int // the offset at which it began
 }
 
-func (s *jsonScanner) skipSpace() {
-	for s.pos < len(s.src) && bytes.IndexByte([]byte(" \t\r\n"), s.src[s.pos]) >= 0 {
-		s.pos++
-	}
+func newJSONScanner(src []byte, first int) *jsonScanner {
+	dec := jsontext.NewDecoder(bytes.NewBuffer(src[first:]), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	return &jsonScanner{dec, src, first}
 }
 
-// skipValue skips one value.
-func (s *jsonScanner) skipValue() {
-	depth := 0
-	for {
-		switch s.src[s.pos] {
-		case '"':
-			s.skipString()
-		case '{', '[':
-			depth++
-			s.pos++
-		case '}', ']':
-			depth--
-			s.pos++
-		case ' ', '\t', '\r', '\n', ',', ':':
-			s.pos++
-		default: // a number, true, false or null
-			for s.pos < len(s.src) && bytes.IndexByte([]byte(" \t\r\n,:]}"), s.src[s.pos]) < 0 {
-				s.pos++
-			}
-		}
-		if depth == 0 {
-			return
-		}
-	}
+// end returns the offset behind what was read last.
+func (s *jsonScanner) end() int { return s.first + int(s.InputOffset()) }
+
+// start returns the offset of what is read next.
+func (s *jsonScanner) start() int {
+	return len(s.src) - len(bytes.TrimLeft(s.src[s.end():], " \t\r\n,:"))
 }
 
-// skipString skips a string.
-func (s *jsonScanner) skipString() {
-	for s.pos++; s.src[s.pos] != '"'; s.pos++ {
-		if s.src[s.pos] == '\\' {
-			s.pos++
-		}
-	}
-	s.pos++
+// token reads a bracket or a key, and returns its text.
+func (s *jsonScanner) token() string {
+	t, _ := s.ReadToken() // the syntax is valid
+	return t.String()
+}
+
+// value reads a whole value.
+func (s *jsonScanner) value() []byte {
+	raw, _ := s.ReadValue() // the syntax is valid
+	return raw
 }
 
 // valueOffset returns the offset of the value for key in the object src, or -1.
 func valueOffset(src []byte, key string) int {
-	s := jsonScanner{src: src}
-	s.skipSpace()
-	s.pos++
-	for s.skipSpace(); s.src[s.pos] != '}'; s.skipSpace() {
-		if s.src[s.pos] == ',' {
-			s.pos++
-			continue
+	s := newJSONScanner(src, 0)
+	for isObject := s.token() == "{"; isObject && s.PeekKind() == '"'; s.value() {
+		if s.token() == key {
+			return s.start()
 		}
-		start := s.pos
-		s.skipValue()
-		found := string(s.src[start:s.pos]) == strconv.Quote(key)
-		s.skipSpace()
-		s.pos++ // the colon
-		s.skipSpace()
-		if found {
-			return s.pos
-		}
-		s.skipValue()
 	}
 	return -1
 }
 
-// checkJSONSyntax returns an error with its offset unless src is a single JSON object with limited nesting.
+// checkJSONSyntax returns an error with its offset unless src is a single JSON value with limited nesting.
 func checkJSONSyntax(src []byte) (p *sheaf.Error, offset int) {
-	depth, inString := 0, false
-	for i := 0; i < len(src); i++ {
-		switch ch := src[i]; {
-		case inString && ch == '\\':
-			i++
-		case ch == '"':
-			inString = !inString
-		case inString:
-		case ch == '{' || ch == '[':
-			depth++
-			if depth > maxNesting {
-				return sheaf.Invalid.New("brackets are nested too deeply").WithLimit(strconv.Itoa(maxNesting)).
-					WithHint("a job needs six levels"), i
+	malformed := func(reason string) *sheaf.Error {
+		return sheaf.Invalid.New("malformed JSON: " + reason).WithHint("correct it here or shortly before")
+	}
+	s := newJSONScanner(src, 0)
+	for {
+		_, err := s.ReadToken()
+		syntax, _ := errors.AsType[*jsontext.SyntacticError](err)
+		switch {
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+			return malformed("unexpected end of JSON input"), max(0, len(src)-1)
+		case err != nil:
+			return malformed(syntax.Err.Error()), int(syntax.ByteOffset)
+		case s.StackDepth() > maxNesting:
+			return sheaf.Invalid.New("brackets are nested too deeply").WithLimit(strconv.Itoa(maxNesting)).
+				WithHint("a job needs six levels"), s.end() - 1
+		case s.StackDepth() == 0:
+			if rest := bytes.TrimLeft(src[s.end():], " \t\r\n"); len(rest) > 0 {
+				return malformed("there is other text after the job"), len(src) - len(rest)
 			}
-		case ch == '}' || ch == ']':
-			depth--
+			return nil, 0
 		}
 	}
-	var raw json.RawMessage
-	err := json.Unmarshal(src, &raw)
-	if err == nil {
-		return nil, 0
-	}
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) {
-		offset = max(0, int(syntax.Offset)-1)
-	}
-	return sheaf.Invalid.New("malformed JSON: " + err.Error()).WithHint("correct it here or shortly before"), offset
 }
