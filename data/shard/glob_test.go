@@ -103,6 +103,8 @@ func TestMalformedGlobs(t *testing.T) {
 		{"/a**", "shares its segment"},
 		{"/**.jpg", "shares its segment"},
 		{"/***", "shares its segment"},
+		{"/{Z..a}", "mixes capital and small letters"},
+		{"/x{z..A..2}*", "mixes capital and small letters"},
 		{"/a/**b/c", "shares its segment"},
 		{"/a\x00", "is not text"},
 		{"/\xff", "is not text"},

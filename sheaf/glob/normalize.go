@@ -14,6 +14,9 @@ import (
 // rangeBraces matches what a shell counts through.
 var rangeBraces = lazy.Regexp(`^\{(-?\d+\.\.-?\d+|[a-zA-Z]\.\.[a-zA-Z])(\.\.-?\d+)?\}$`)
 
+// mixedCaseRange matches a range that would count through the brackets and the backslash, which lie between Z and a.
+var mixedCaseRange = lazy.Regexp(`^\{([a-z]\.\.[A-Z]|[A-Z]\.\.[a-z])(\.\.-?\d+)?\}$`)
+
 // namedClasses spells out the classes of POSIX, for ASCII.
 var namedClasses = map[string]string{
 	"[:digit:]": "0-9", "[:upper:]": "A-Z", "[:lower:]": "a-z", "[:alpha:]": "A-Za-z", "[:alnum:]": "0-9A-Za-z", "[:word:]": "0-9A-Za-z_",
@@ -125,6 +128,8 @@ func (s *scanner) closeBrace(i int) (token string, size int, err error) {
 	s.open = s.open[:len(s.open)-1]
 	switch {
 	case b.hasComma:
+	case mixedCaseRange.MatchString(s.text[b.inText : i+1]):
+		return "", 0, invalid(s.text, "has a range that mixes capital and small letters", "write both ranges, as in {{A..Z},{a..z}}")
 	case rangeBraces.MatchString(s.text[b.inText : i+1]):
 		s.isExtended = true
 	case s.isLenient:
