@@ -55,7 +55,8 @@ func formatRecords(all []audit.Record) string {
 	var lines []string
 	for _, r := range all {
 		lines = append(lines,
-			fmt.Sprintf("%s %s %s %s %q %s from=%q %s", r.Result, r.Method, r.Endpoint, r.Kind, r.Object, r.Namespace, r.From, []byte(r.Change)))
+			fmt.Sprintf("%s %s %s %s %q %s from=%q %s",
+				r.Result, r.Method, r.Endpoint, r.Kind, r.Object, r.Namespace, r.From, []byte(r.Change)))
 	}
 	return strings.Join(lines, "\n")
 }
