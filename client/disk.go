@@ -18,6 +18,7 @@ func (c *Client) newDiskGC(p *components) *diskgc.Collector {
 	return &diskgc.Collector{
 		Limits:   c.cfg.DiskLimits,
 		Shortage: p.shortages,
+		OnServed: p.space.NoteServed,
 		Interval: c.cfg.GCInterval,
 		Logger:   c.cfg.Logger,
 		Measure:  func() (diskgc.Usage, error) { return diskgc.Measure(c.dir) },

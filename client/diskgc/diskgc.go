@@ -78,6 +78,7 @@ type Collector struct {
 	Logger *slog.Logger
 
 	Shortage <-chan int64 // bytes that work is about to need; each causes a check
+	OnServed func()       // called after such a check
 
 	underPressure bool // as last logged
 }
@@ -92,6 +93,9 @@ func (c *Collector) Run(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			c.Logger.Warn("cannot free disk space", "error", err)
 		}
+		if wanted > 0 {
+			c.OnServed()
+		}
 		rest := time.After(max(minShortageInterval, restFactor*time.Since(began)))
 		for shortage, isDue := (<-chan int64)(nil), false; !isDue; {
 			select {
@@ -100,11 +104,21 @@ func (c *Collector) Run(ctx context.Context) error {
 			case wanted = <-shortage:
 				isDue = true
 			case <-tick.C:
-				wanted, isDue = 0, true
+				wanted, isDue = c.takeShortage(), true // ticks may be so frequent that no rest ever ends
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
+	}
+}
+
+// takeShortage returns the bytes of a waiting request, or 0.
+func (c *Collector) takeShortage() int64 {
+	select {
+	case bytes := <-c.Shortage:
+		return bytes
+	default:
+		return 0
 	}
 }
 

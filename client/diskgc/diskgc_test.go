@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -56,6 +58,38 @@ func TestCollect(t *testing.T) {
 		if got := strings.Join(calls, " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+// TestRequestIsReported: periodic checks that were frequent or slow kept the collector resting, so it never reported that work wants space.
+func TestRequestIsReported(t *testing.T) {
+	for _, c := range []struct{ interval, check time.Duration }{
+		{200 * time.Millisecond, 0}, {time.Minute, 10 * time.Second}, {time.Minute, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*(c.interval+c.check))
+			defer cancel()
+			shortage, requests, served := make(chan int64, 1), 0, 0
+			shortage <- 200
+			k := &Collector{
+				Limits: Limits{Disk: 80}, Interval: c.interval, Shortage: shortage, Logger: slog.New(slog.DiscardHandler),
+				OnServed: func() { served++ },
+				Measure:  func() (Usage, error) { return Usage{Bytes: 900, FreeBytes: 100}, nil },
+				Shrink:   func(context.Context, int64) (int64, error) { return 0, nil },
+				Sizes: func(context.Context) ([]RunUsage, error) {
+					time.Sleep(c.check)
+					return []RunUsage{{Run: "r", Bytes: 900}}, nil
+				},
+				Report: func(_, _ int64, _ []RunUsage, isWanted bool) {
+					if isWanted {
+						requests++
+					}
+				},
+			}
+			if _ = k.Run(ctx); requests != 1 || served != 1 {
+				t.Errorf("checks of %v every %v: got the request reported %d times and served %d, want 1", c.check, c.interval, requests, served)
+			}
+		})
 	}
 }
 

@@ -21,7 +21,7 @@ const (
 	minRequest = 256 << 10
 	// checkInterval is the time between two checks that no request has caused.
 	checkInterval = 2 * time.Second
-	// reliefTimeout is how long work waits for the servers to take copies off a full disk.
+	// reliefTimeout is how long work waits for the servers to begin to take copies off a full disk, or to say that they are still at it.
 	reliefTimeout = 5 * time.Second
 	// futileInterval is how long tasks start without waiting after no copy has made way.
 	futileInterval = time.Minute
@@ -47,6 +47,8 @@ type Space struct {
 	capacity      atomic.Int64
 	awaited       atomic.Pointer[time.Time] // when work last waited for space
 	awaitedInVain atomic.Pointer[time.Time]
+	served        atomic.Uint64 // calls of NoteServed
+	notices       atomic.Uint64 // calls of NoteRelief
 }
 
 // Make frees space for some bytes that are about to be written, as far as it can.
@@ -97,13 +99,16 @@ func (s *Space) make(bytes int64) (free int64, ok bool) {
 }
 
 // Await asks for more space after a write has found the disk full, and reports whether it has come in time. The servers must agree before
-// a second copy of an output makes way.
+// a second copy of an output makes way. On a large disk, measuring the runs and hashing the other copy take minutes, so neither counts
+// against the timeout.
 func (s *Space) Await(ctx context.Context) bool {
 	before, err := s.Measure()
 	if err != nil || s.OnShortage == nil {
 		return false
 	}
+	served := s.served.Load()
 	for end := time.Now().Add(reliefTimeout); time.Now().Before(end); {
+		notices := s.notices.Load()
 		s.awaited.Store(new(time.Now()))
 		s.OnShortage(before.FreeBytes + min(before.floor(), before.Bytes))
 		if wait.Sleep(ctx, checkInterval/10) != nil {
@@ -112,9 +117,18 @@ func (s *Space) Await(ctx context.Context) bool {
 		if u, err := s.Measure(); err == nil && u.FreeBytes > before.FreeBytes+minRequest {
 			return true
 		}
+		if s.served.Load() == served || s.notices.Load() != notices {
+			end = time.Now().Add(reliefTimeout)
+		}
 	}
 	return false
 }
+
+// NoteServed records that a call of OnShortage has led to a check of the disk, and to a report if one could help.
+func (s *Space) NoteServed() { s.served.Add(1) }
+
+// NoteRelief records that the servers are taking outputs off this disk.
+func (s *Space) NoteRelief() { s.notices.Add(1) }
 
 // IsAwaited reports whether work has just waited for space. Second copies must not take it again.
 func (s *Space) IsAwaited() bool {

@@ -83,11 +83,12 @@ func TestTaskWaitsForCopiesToMakeWay(t *testing.T) {
 		s := &Space{
 			Measure: func() (Usage, error) { return Usage{Bytes: 64<<20 - free, FreeBytes: free}, nil },
 			Reclaim: func(int64) int64 { return 0 },
-			OnShortage: func(int64) {
-				if time.Since(began) >= time.Second && copies > 0 {
-					free, copies, began = free+copySize, copies-1, time.Now()
-				}
-			},
+		}
+		s.OnShortage = func(int64) {
+			s.NoteServed()
+			if time.Since(began) >= time.Second && copies > 0 {
+				free, copies, began = free+copySize, copies-1, time.Now()
+			}
 		}
 		if s.MakeOrAwait(t.Context(), 2*copySize, false); copies > 0 {
 			t.Errorf("got a start with %d free bytes, want one after both copies have made way", free)
@@ -102,4 +103,40 @@ func TestTaskWaitsForCopiesToMakeWay(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestAwaitOutlastsSlowRelief: work gave up after five seconds, while the runs were still measured or the other copy was hashed.
+func TestAwaitOutlastsSlowRelief(t *testing.T) {
+	const never = 24 * time.Hour
+	for name, c := range map[string]struct {
+		served, lastNotice, freed time.Duration
+		want                      bool
+		wantWait                  time.Duration
+	}{
+		"slow check":          {served: time.Minute, freed: time.Minute + time.Second, want: true, wantWait: time.Minute + time.Second},
+		"slow drop":           {lastNotice: time.Hour, freed: time.Hour, want: true, wantWait: time.Hour},
+		"nothing can go":      {served: time.Minute, freed: never, wantWait: time.Minute + reliefTimeout},
+		"leader falls silent": {lastNotice: time.Minute, freed: never, wantWait: time.Minute + reliefTimeout},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			s := &Space{Measure: func() (Usage, error) {
+				if time.Since(began) >= c.freed {
+					return Usage{FreeBytes: 1 << 30}, nil
+				}
+				return Usage{Bytes: 1 << 30}, nil
+			}}
+			s.OnShortage = func(int64) {
+				if time.Since(began) >= c.served {
+					s.NoteServed()
+				}
+				if time.Since(began) < c.lastNotice {
+					s.NoteRelief()
+				}
+			}
+			if got := s.Await(t.Context()); got != c.want || time.Since(began) != c.wantWait {
+				t.Errorf("%s: got %t after %v, want %t after %v", name, got, time.Since(began), c.want, c.wantWait)
+			}
+		})
+	}
 }

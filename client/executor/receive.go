@@ -99,6 +99,8 @@ func (e *Executor) handleMessage(m *wire.FromServer) {
 		e.Holder.Shed(b.Shed)
 	case *wire.FromServer_WantedDisk:
 		e.cfg.Space.OnShortage(int64(b.WantedDisk))
+	case *wire.FromServer_Relieving:
+		e.cfg.Space.NoteRelief()
 	case *wire.FromServer_Expected:
 		e.Auditor.Verify(b.Expected)
 	case *wire.FromServer_End:

@@ -63,7 +63,8 @@ func TestOutputsFitOnlyOnce(t *testing.T) {
 	}
 	c.Start()
 	server := c.Servers[0]
-	c.Submit("large", copyJob(dir, files))
+	// Slow tasks let the copies fill both disks, so that the last tasks need them to make way.
+	c.Submit("large", strings.Replace(copyJob(dir, files), `"cp `, `"sleep 0.3; cp `, 1))
 	c.WaitSuccess("large")
 	status, metric := regexp.MustCompile(`copies: 1 for \d+ outputs: client-\d is full`), `sheaf_outputs_single_copy{reason="full"} `
 	harness.WaitFor(t, "the status, the report and the metric name the full disk", func() bool {

@@ -264,6 +264,11 @@ func (h *Hub) Shed(node sheaf.NodeID, m *wire.Shed) {
 	h.notify(node, &wire.FromServer{Body: &wire.FromServer_Shed{Shed: m}})
 }
 
+// AnnounceRelief tells a node that the space which its work waits for is being freed.
+func (h *Hub) AnnounceRelief(node sheaf.NodeID) {
+	h.notify(node, &wire.FromServer{Body: &wire.FromServer_Relieving{Relieving: true}})
+}
+
 // WantDisk tells a node that a task waits for some free bytes.
 func (h *Hub) WantDisk(node sheaf.NodeID, bytes int64) {
 	h.notify(node, &wire.FromServer{Body: &wire.FromServer_WantedDisk{WantedDisk: uint64(bytes)}})

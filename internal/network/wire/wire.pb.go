@@ -2466,6 +2466,7 @@ type FromServer struct {
 	//	*FromServer_Guarantees
 	//	*FromServer_Shed
 	//	*FromServer_WantedDisk
+	//	*FromServer_Relieving
 	Body          isFromServer_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2643,6 +2644,15 @@ func (x *FromServer) GetWantedDisk() uint64 {
 	return 0
 }
 
+func (x *FromServer) GetRelieving() bool {
+	if x != nil {
+		if x, ok := x.Body.(*FromServer_Relieving); ok {
+			return x.Relieving
+		}
+	}
+	return false
+}
+
 type isFromServer_Body interface {
 	isFromServer_Body()
 }
@@ -2707,6 +2717,10 @@ type FromServer_WantedDisk struct {
 	WantedDisk uint64 `protobuf:"varint,24,opt,name=wanted_disk,json=wantedDisk,proto3,oneof"` // a task waits for so many free bytes; the node responds with Crowded if its runs could make way
 }
 
+type FromServer_Relieving struct {
+	Relieving bool `protobuf:"varint,25,opt,name=relieving,proto3,oneof"` // the space that Crowded has asked for is being freed; repeated every second until it is
+}
+
 func (*FromServer_Welcome) isFromServer_Body() {}
 
 func (*FromServer_Run) isFromServer_Body() {}
@@ -2736,6 +2750,8 @@ func (*FromServer_Guarantees) isFromServer_Body() {}
 func (*FromServer_Shed) isFromServer_Body() {}
 
 func (*FromServer_WantedDisk) isFromServer_Body() {}
+
+func (*FromServer_Relieving) isFromServer_Body() {}
 
 // Guarantees lists how many executions of each run on a node, running or queued, the guarantees of their namespaces cover. The node
 // stops other executions in order until the queued ones fit, and reports them as preempted. Level 8.
@@ -10119,7 +10135,7 @@ const file_wire_proto_rawDesc = "" +
 	"\ainvalid\x18\x04 \x01(\bR\ainvalid\x12'\n" +
 	"\x04kind\x18\x05 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x18\n" +
 	"\awarning\x18\x06 \x01(\tR\awarning\x12$\n" +
-	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\"\xf4\x05\n" +
+	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\"\x94\x06\n" +
 	"\n" +
 	"FromServer\x122\n" +
 	"\awelcome\x18\x01 \x01(\v2\x16.sheaf.wire.v1.WelcomeH\x00R\awelcome\x12*\n" +
@@ -10140,7 +10156,8 @@ const file_wire_proto_rawDesc = "" +
 	"guarantees\x12)\n" +
 	"\x04shed\x18\x17 \x01(\v2\x13.sheaf.wire.v1.ShedH\x00R\x04shed\x12!\n" +
 	"\vwanted_disk\x18\x18 \x01(\x04H\x00R\n" +
-	"wantedDiskB\x06\n" +
+	"wantedDisk\x12\x1e\n" +
+	"\trelieving\x18\x19 \x01(\bH\x00R\trelievingB\x06\n" +
 	"\x04body\"\xc0\x01\n" +
 	"\n" +
 	"Guarantees\x121\n" +
@@ -11207,6 +11224,7 @@ func file_wire_proto_init() {
 		(*FromServer_Guarantees)(nil),
 		(*FromServer_Shed)(nil),
 		(*FromServer_WantedDisk)(nil),
+		(*FromServer_Relieving)(nil),
 	}
 	file_wire_proto_msgTypes[39].OneofWrappers = []any{
 		(*PutManifestRequest_Chunk)(nil),

@@ -28,6 +28,7 @@ const (
 type Hub interface {
 	Fetch(node, from *sheaf.Node, f *wire.Fetch) bool
 	Shed(node sheaf.NodeID, m *wire.Shed)
+	AnnounceRelief(node sheaf.NodeID)
 }
 
 // Config has what a Copier needs of its term.
@@ -166,6 +167,9 @@ func (c *Copier) plan() Plan {
 		if !c.config.Hub.Fetch(&o.To.Node, &o.From.Node, o.Fetch) {
 			c.Disconnected(o.To.ID)
 		}
+	}
+	for _, node := range plan.Relieved {
+		c.config.Hub.AnnounceRelief(node)
 	}
 	c.isIdle.Store(c.core.IsIdle())
 	close(c.planned)

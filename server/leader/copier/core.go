@@ -67,9 +67,10 @@ type attempt struct {
 
 // Plan is what to do next.
 type Plan struct {
-	Orders []Order
-	Steps  []*Step
-	NextMs int64 // when to plan again without an event; 0 for never
+	Orders   []Order
+	Steps    []*Step
+	Relieved []sheaf.NodeID // their work waits for space that is being freed
+	NextMs   int64          // when to plan again without an event; 0 for never
 }
 
 // Order is a message for a node. If it cannot be sent, call [Core.Disconnected].

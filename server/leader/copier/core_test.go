@@ -249,6 +249,29 @@ func TestNoDropWhileNodeCanWait(t *testing.T) {
 	w.wantRun("succeeded on a+")
 }
 
+// TestReliefIsAnnounced: a node's work waits only while the leader says that space is being freed, and for as long as it says so.
+func TestReliefIsAnnounced(t *testing.T) {
+	check := func(w *world, when string, ms int64, want ...sheaf.NodeID) {
+		t.Helper()
+		w.nowMs += ms
+		if got := w.Plan(w.snap(), w.nowMs).Relieved; !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", when, got, want)
+		}
+	}
+	w := newCopiedWorld(t)
+	w.reportFull("b")
+	check(w, "nothing can go", 0)
+	w.submit("next", "")
+	check(w, "a drop begins", reliefMs, "b")
+	check(w, "the other holder still hashes", 60*reliefMs, "b")
+
+	w = newCopiedWorld(t, "c x 1")
+	w.reportFull("b")
+	w.after(0, "b to c as repair")
+	check(w, "outputs move", reliefMs, "b")
+	check(w, "the move has stalled", stallMs)
+}
+
 // TestHealedLinkCountsAgain: after a source was cut off, runs did not wait for its other links, although it had copied again.
 func TestHealedLinkCountsAgain(t *testing.T) {
 	w := newWorld(t, "", "a x 1", "b x 2", "c x 1")

@@ -67,10 +67,29 @@ func (p *pass) relieveAll() {
 		}
 		if n := p.nodes.byNumber[known.Number]; n != nil && n.canPull && n.Status == sheaf.NodeReady && !p.isBefore(x.nextMs) {
 			p.relieve(n, x)
+			if !x.report.CanWait && p.isRelieving(id) {
+				p.plan.Relieved = append(p.plan.Relieved, id)
+			}
 			x.nextMs = p.nowMs + reliefMs
 			p.isBefore(x.nextMs)
 		}
 	}
+}
+
+// isRelieving reports whether a step or a batch that frees space on a node is under way. An intention does not count: work would wait
+// forever for outputs that cannot move.
+func (p *pass) isRelieving(node sheaf.NodeID) bool {
+	for _, w := range p.runs {
+		if w.steps[node] {
+			return true
+		}
+	}
+	for _, b := range p.batches {
+		if b.from == node && b.task.isMove && !b.isStalled {
+			return true
+		}
+	}
+	return false
 }
 
 // relief is the space that a node still has to free.
