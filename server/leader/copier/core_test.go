@@ -48,13 +48,18 @@ func newWorld(t *testing.T, jobFields string, nodes ...string) *world {
 			f[0], f[1], f[2], level.Attribute, level.Copies)})
 	}
 	w.submit("r", jobFields)
-	w.apply(&fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "a", Session: 1, First: []uint32{0}, Count: []uint32{1}}}})
-	w.apply(&fsm.CommitPartitions{Results: []*wire.Results{{
-		Run: "r", Node: "a", Session: 1, Partition: []uint32{0}, Attempt: []uint32{1}, Outcome: []byte{byte(sheaf.OutcomeSucceeded)},
-		Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{1}, DurationMs: []uint32{1}, CpuMs: []uint32{0},
-		PeakMemoryKib: []uint32{0}, Digest: make([]byte, 32),
-	}}})
+	w.commit(0, "a")
 	return w
+}
+
+// commit has a partition of r succeed on a node.
+func (w *world) commit(partition uint32, node string) {
+	w.apply(&fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: node, Session: 1, First: []uint32{partition}, Count: []uint32{1}}}})
+	w.apply(&fsm.CommitPartitions{Results: []*wire.Results{{
+		Run: "r", Node: node, Session: 1, Partition: []uint32{partition}, Attempt: []uint32{1},
+		Outcome: []byte{byte(sheaf.OutcomeSucceeded)}, Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{1},
+		DurationMs: []uint32{1}, CpuMs: []uint32{0}, PeakMemoryKib: []uint32{0}, Digest: make([]byte, 32),
+	}}})
 }
 
 func (w *world) submit(run, fields string) {
@@ -247,6 +252,26 @@ func TestNoDropWhileNodeCanWait(t *testing.T) {
 	w.reportFull("b")
 	w.after(reliefMs, "b evicts [0], whole false, checked [a]", "b evicts [], whole true, checked [a]")
 	w.wantRun("succeeded on a+")
+}
+
+// TestDropEnds: for as long as a report held, the leader dropped each copy that came back, although the node had found room for it.
+func TestDropEnds(t *testing.T) {
+	w := newWorld(t, `,"count":3`, "a x 1", "b x 9")
+	w.after(0, "a to b")
+	w.keep()
+	w.commit(1, "b")
+	w.after(0, "b to a")
+	w.keep()
+	w.after(0)
+	w.reportFull("b")
+	w.after(0, "b evicts [0], whole false, checked [a]")
+	w.after(refillMs, "a to b as repair")
+	w.keep()
+	w.after(0)
+	w.after(reliefMs)
+	if got := w.snap().Run("r").CopiesOn(w.snap().Node("b").Number); got != 1 {
+		t.Errorf("got %d copies on b, want 1", got)
+	}
 }
 
 // TestReliefIsAnnounced: a node's work waits only while the leader says that space is being freed, and for as long as it says so.

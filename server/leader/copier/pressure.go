@@ -38,6 +38,7 @@ type diskPressure struct {
 	leaving         map[sheaf.RunID]bool
 	evicted         map[sheaf.RunID]bool
 	dropped         map[column]float64 // the share of the run's size
+	emptied         map[column]bool    // of dropped; a copy that comes back stays, since the node has found room for it
 }
 
 // column names the outputs of a run of which a node is the first holder, or the second.
@@ -51,7 +52,8 @@ func (x *diskPressure) givesUp(run sheaf.RunID) bool { return x != nil && x.leav
 
 // DiskPressure records that a node's disk is too full.
 func (c *Core) DiskPressure(node sheaf.NodeID, report *wire.Crowded, nowMs int64) {
-	x := &diskPressure{report: report, untilMs: nowMs + reportMs, evicted: map[sheaf.RunID]bool{}, dropped: map[column]float64{}}
+	x := &diskPressure{report: report, untilMs: nowMs + reportMs, evicted: map[sheaf.RunID]bool{}, dropped: map[column]float64{},
+		emptied: map[column]bool{}}
 	if old := c.pressure[node]; old != nil {
 		x.leaving = old.leaving
 	}
@@ -134,13 +136,24 @@ func (p *pass) relieve(n *node, x *diskPressure) {
 			need.count(r.usage, 1)
 		}
 	}
+	if !x.report.CanWait && needsSpace(p.snap) {
+		p.dropForWork(n, x, runs, need)
+	}
+}
+
+// dropForWork drops whole columns of a node's copies until they meet the need. A large column takes several calls.
+func (p *pass) dropForWork(n *node, x *diskPressure, runs []usedRun, need relief) {
 	for _, isFirst := range []bool{false, true} { // so two full nodes each keep their own half
 		for _, r := range runs {
 			k := column{r.ID, isFirst}
-			if x.dropped[k] == 0 && (need.isEnough() || x.leaving[r.ID] || x.report.CanWait || !needsSpace(p.snap)) {
+			hasBegun := x.dropped[k] > 0
+			if x.emptied[k] || !hasBegun && (need.isEnough() || x.leaving[r.ID]) {
 				continue
 			}
-			if p.drop(r.Run, n, true, func(h table.Holders) bool { return (h.Node == n.Number) == isFirst }) && x.dropped[k] == 0 {
+			hasCopies := p.drop(r.Run, n, true, func(h table.Holders) bool { return (h.Node == n.Number) == isFirst })
+			if hasBegun {
+				x.emptied[k] = !hasCopies
+			} else if hasCopies {
 				own, copies := r.OutputsOn(n.Number), r.CopiesOn(n.Number)
 				x.dropped[k] = float64(bit(own, isFirst)+bit(copies, !isFirst)) / float64(max(own+copies, 1))
 				need.count(r.usage, x.dropped[k])
