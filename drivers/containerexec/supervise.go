@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/background"
+	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
 // backgroundPoll is how often init checks whether the background processes of a program have ended.
@@ -127,12 +128,12 @@ func findInSession(session int) int {
 			break
 		}
 	}
-	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
-	for _, dir := range processes {
-		pid, _ := strconv.Atoi(filepath.Base(dir))
-		if id, err := unix.Getsid(pid); err != nil || id == session { // one that is gone counts once more: its children may be missing
-			return pid
+	return proctree.FindInSession(session, func() (pids []int) {
+		processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
+		for _, dir := range processes {
+			pid, _ := strconv.Atoi(filepath.Base(dir))
+			pids = append(pids, pid)
 		}
-	}
-	return 0
+		return pids
+	})
 }

@@ -1,8 +1,6 @@
 package exec
 
 import (
-	"os"
-	"slices"
 	"syscall"
 	"time"
 
@@ -28,8 +26,8 @@ func (t *slot) awaitBackground(e *execution, c *child) syscall.WaitStatus {
 	})
 	for interval := time.Millisecond; ; interval = min(2*interval, maxBackgroundPoll) {
 		t.poll(e, c, 0)
-		pids := t.background(e, c)
-		if len(pids) == 0 {
+		pid := t.background(e, c)
+		if pid == 0 {
 			c.session = 0
 			if c.pipes == [2]int{-1, -1} {
 				return 0
@@ -38,45 +36,40 @@ func (t *slot) awaitBackground(e *execution, c *child) syscall.WaitStatus {
 		if signal := e.stopSignal(); signal != 0 {
 			return syscall.WaitStatus(signal)
 		}
-		if waiting.HasExpired(append(pids, 0)[0]) {
+		if waiting.HasExpired(pid) {
 			return background.ExitCode << 8
 		}
 		t.poll(e, c, int(interval.Milliseconds()))
 	}
 }
 
-// background returns processes in the session of a program that has exited. Daemons, such as gpg-agent, have left it.
-func (t *slot) background(e *execution, c *child) []int {
+// background returns a process in the session of a program that has exited, or 0. Daemons, such as gpg-agent, have left it.
+func (t *slot) background(e *execution, c *child) int {
 	session := c.session
 	if c.foreground {
 		session, _ = unix.Getsid(0)
 	} else if session == 0 {
-		return nil
+		return 0
 	}
 	if t.group != nil {
 		if t.group.Alone() {
-			return nil
+			return 0
 		}
-		// A process that is gone counts once more, because its children may be missing from the list.
-		return slices.DeleteFunc(t.group.Processes(), func(pid int) bool {
-			id, err := unix.Getsid(pid)
-			return err == nil && id != session || pid == os.Getpid()
-		})
+		return proctree.FindInSession(session, t.group.Processes)
 	}
-	return t.orphans.find(session, func(orphan int) []int {
-		switch startTime := procstat.Read(orphan).Starttime; {
-		case startTime != 0 && startTime < c.since:
-			return nil
-		case hasSession(orphan, orphan): // it may have forked before it left the session
-			return slices.DeleteFunc(proctree.List(orphan), func(pid int) bool {
-				return !hasSession(pid, session) || proctree.HasExited(pid)
-			})
-		case !hasSession(orphan, session):
-			return nil
-		case c.foreground && hasEnv(orphan, "SHEAF_EXECUTION_ID=") && !hasEnv(orphan, "SHEAF_EXECUTION_ID="+e.start.GetExecution()+"\x00"):
-			return nil // one without the variable counts: it may have cleared it, or be in the middle of exec or exit
+	return t.orphans.find(session, func(orphan int) int {
+		if startTime := procstat.Read(orphan).Starttime; startTime != 0 && startTime < c.since {
+			return 0
 		}
-		return []int{orphan}
+		switch id, _ := unix.Getsid(orphan); { // read once, since it may leave the session at any moment
+		case id == orphan: // it may have forked before it left
+			return proctree.FindInSession(session, func() []int { return proctree.List(orphan) })
+		case id != session:
+			return 0
+		case c.foreground && hasEnv(orphan, "SHEAF_EXECUTION_ID=") && !hasEnv(orphan, "SHEAF_EXECUTION_ID="+e.start.GetExecution()+"\x00"):
+			return 0 // one without the variable counts: it may have cleared it, or be in the middle of exec or exit
+		}
+		return orphan
 	})
 }
 

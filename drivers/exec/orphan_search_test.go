@@ -32,11 +32,11 @@ func TestOrphansOfOthersDoNotProlongASearch(t *testing.T) {
 	}
 	running := []int{leaveOrphan(t)}
 	const emptySession, limit = -1, 20
-	new(orphanReaper).find(emptySession, func(orphan int) []int {
+	new(orphanReaper).find(emptySession, func(orphan int) int {
 		if slices.Contains(running, orphan) && len(running) < limit {
 			running = append(running, leaveOrphan(t))
 		}
-		return nil
+		return 0
 	})
 	if len(running) == limit {
 		t.Error("the search went on for as long as other sessions left orphans")

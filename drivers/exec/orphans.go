@@ -139,12 +139,12 @@ func hasSession(pid, session int) bool {
 	return err == nil && id == session
 }
 
-// find returns the first processes that a function finds for a running orphan. An orphan may exit during the search and leave new ones, so
-// the search repeats until a list has no new orphan that could leave any in the session. Other orphans do not count, because other
+// find returns the first process that a function finds for a running orphan, or 0. An orphan may exit during the search and leave new ones,
+// so the search repeats until a list has no new orphan that could leave any in the session. Other orphans do not count, because other
 // executions may never stop leaving them. s may be nil.
-func (s *orphanReaper) find(session int, processes func(orphan int) []int) []int {
+func (s *orphanReaper) find(session int, process func(orphan int) int) int {
 	if s == nil {
-		return nil
+		return 0
 	}
 	reapMu.Lock()
 	defer reapMu.Unlock()
@@ -161,12 +161,12 @@ func (s *orphanReaper) find(session int, processes func(orphan int) []int) []int
 			if isReapable(pid) && reapIfExited(pid) || proctree.HasExited(pid) {
 				continue
 			}
-			if found := processes(pid); len(found) > 0 {
+			if found := process(pid); found != 0 {
 				return found
 			}
 		}
 		if !again {
-			return nil
+			return 0
 		}
 		searched = listed
 	}

@@ -180,13 +180,12 @@ func (t *slot) hasLeftover(e *execution, c *child, matches func(pid int) bool) b
 		return !t.group.Alone() &&
 			slices.ContainsFunc(t.group.Processes(), func(pid int) bool { return pid != os.Getpid() && matches(pid) })
 	}
-	found := t.orphans.find(c.session, func(orphan int) []int {
+	return t.orphans.find(c.session, func(orphan int) int {
 		if t.matcher(e, c).owns(orphan) && slices.ContainsFunc(proctree.List(orphan), matches) {
-			return []int{orphan}
+			return orphan
 		}
-		return nil
-	})
-	return len(found) > 0
+		return 0
+	}) != 0
 }
 
 const killedWriter = "error: the command has exited, and a process that it left was killed while it wrote to {out}; " +
