@@ -66,10 +66,14 @@ func (c *Client) watchSpace(ctx context.Context, p *components) {
 	})
 }
 
-// reportShortage has the disk checked soon, because work needs some bytes.
+// reportShortage has the disk checked soon, because work needs some bytes. Of the requests until then, the largest counts.
 func (p *components) reportShortage(bytes int64) {
-	select {
-	case p.shortages <- bytes:
-	default:
+	for {
+		select {
+		case p.shortages <- bytes:
+			return
+		case waiting := <-p.shortages:
+			bytes = max(bytes, waiting)
+		}
 	}
 }

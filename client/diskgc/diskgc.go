@@ -77,8 +77,8 @@ type Collector struct {
 	Report func(bytes, files int64, runs []RunUsage, isWanted bool)
 	Logger *slog.Logger
 
-	Shortage <-chan int64 // bytes that work is about to need; each causes a check
-	OnServed func()       // called after such a check
+	Shortage <-chan int64      // bytes that work is about to need; each causes a check
+	OnServed func(bytes int64) // called after such a check
 
 	underPressure bool // as last logged
 }
@@ -94,7 +94,7 @@ func (c *Collector) Run(ctx context.Context) error {
 			c.Logger.Warn("cannot free disk space", "error", err)
 		}
 		if wanted > 0 {
-			c.OnServed()
+			c.OnServed(wanted)
 		}
 		rest := time.After(max(minShortageInterval, restFactor*time.Since(began)))
 		for shortage, isDue := (<-chan int64)(nil), false; !isDue; {

@@ -73,7 +73,7 @@ func TestRequestIsReported(t *testing.T) {
 			shortage <- 200
 			k := &Collector{
 				Limits: Limits{Disk: 80}, Interval: c.interval, Shortage: shortage, Logger: slog.New(slog.DiscardHandler),
-				OnServed: func() { served++ },
+				OnServed: func(int64) { served++ },
 				Measure:  func() (Usage, error) { return Usage{Bytes: 900, FreeBytes: 100}, nil },
 				Shrink:   func(context.Context, int64) (int64, error) { return 0, nil },
 				Sizes: func(context.Context) ([]RunUsage, error) {
@@ -87,7 +87,7 @@ func TestRequestIsReported(t *testing.T) {
 				},
 			}
 			if _ = k.Run(ctx); requests != 1 || served != 1 {
-				t.Errorf("checks of %v every %v: got the request reported %d times and served %d, want 1", c.check, c.interval, requests, served)
+				t.Errorf("%+v: got the request reported %d times and served %d, want once each", c, requests, served)
 			}
 		})
 	}

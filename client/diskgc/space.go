@@ -23,7 +23,9 @@ const (
 	checkInterval = 2 * time.Second
 	// reliefTimeout is how long work waits for the servers to begin to take copies off a full disk, or to say that they are still at it.
 	reliefTimeout = 5 * time.Second
-	// futileInterval is how long tasks start without waiting after no copy has made way.
+	// maxReliefWait ends the wait whatever the servers say: a peer may hang, and an eviction may free nothing. It suffices to hash 100 GB.
+	maxReliefWait = 15 * time.Minute
+	// futileInterval is how long tasks start without waiting after no copy has made way. A long wait is followed by a longer interval.
 	futileInterval = time.Minute
 	// A capacity that has changed by a factor of smallChange is reported after reportInterval, and by largeChange immediately. Each report
 	// is an entry in the servers' log.
@@ -42,13 +44,13 @@ type Space struct {
 	// OnShortage, if set, is called with the bytes of a request that has left less than the floor.
 	OnShortage func(bytes int64)
 
-	mu            sync.Mutex
-	credit        int64 // what may be written until the next measurement
-	capacity      atomic.Int64
-	awaited       atomic.Pointer[time.Time] // when work last waited for space
-	awaitedInVain atomic.Pointer[time.Time]
-	served        atomic.Uint64 // calls of NoteServed
-	notices       atomic.Uint64 // calls of NoteRelief
+	mu          sync.Mutex
+	credit      int64 // what may be written until the next measurement
+	capacity    atomic.Int64
+	awaited     atomic.Pointer[time.Time] // when work last waited for space
+	futileUntil atomic.Pointer[time.Time]
+	served      atomic.Pointer[int64] // the bytes of the last call of NoteServed
+	notices     atomic.Uint64         // calls of NoteRelief
 }
 
 // Make frees space for some bytes that are about to be written, as far as it can.
@@ -69,12 +71,13 @@ func (s *Space) Fits(bytes int64) bool {
 // wait. Since the bytes are an estimate, a wait in vain is repeated only after a while, or if mustTry is set.
 func (s *Space) MakeOrAwait(ctx context.Context, bytes int64, mustTry bool) {
 	for i := 0; i < MaxReliefs && !s.Fits(bytes); i++ {
-		if t := s.awaitedInVain.Load(); t != nil && time.Since(*t) < futileInterval && !mustTry {
+		began := time.Now()
+		if t := s.futileUntil.Load(); t != nil && began.Before(*t) && !mustTry {
 			return
 		}
 		if !s.Await(ctx) {
 			if ctx.Err() == nil {
-				s.awaitedInVain.Store(new(time.Now()))
+				s.futileUntil.Store(new(time.Now().Add(max(futileInterval, restFactor*time.Since(began)))))
 			}
 			return
 		}
@@ -103,10 +106,12 @@ func (s *Space) make(bytes int64) (free int64, ok bool) {
 // against the timeout.
 func (s *Space) Await(ctx context.Context) bool {
 	before, err := s.Measure()
-	if err != nil || s.OnShortage == nil {
+	if err != nil || s.OnShortage == nil || before.Bytes == 0 {
 		return false
 	}
-	served := s.served.Load()
+	ctx, cancel := context.WithTimeout(ctx, maxReliefWait)
+	defer cancel()
+	earlier, isServed := s.served.Load(), false
 	for end := time.Now().Add(reliefTimeout); time.Now().Before(end); {
 		notices := s.notices.Load()
 		s.awaited.Store(new(time.Now()))
@@ -117,15 +122,18 @@ func (s *Space) Await(ctx context.Context) bool {
 		if u, err := s.Measure(); err == nil && u.FreeBytes > before.FreeBytes+minRequest {
 			return true
 		}
-		if s.served.Load() == served || s.notices.Load() != notices {
+		if last := s.served.Load(); last != earlier && *last > before.FreeBytes { // a request that fits is somebody else's
+			isServed = true
+		}
+		if !isServed || s.notices.Load() != notices {
 			end = time.Now().Add(reliefTimeout)
 		}
 	}
 	return false
 }
 
-// NoteServed records that a call of OnShortage has led to a check of the disk, and to a report if one could help.
-func (s *Space) NoteServed() { s.served.Add(1) }
+// NoteServed records that a call of OnShortage for some bytes has led to a check of the disk, and to a report if one could help.
+func (s *Space) NoteServed(bytes int64) { s.served.Store(&bytes) }
 
 // NoteRelief records that the servers are taking outputs off this disk.
 func (s *Space) NoteRelief() { s.notices.Add(1) }

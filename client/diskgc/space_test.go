@@ -84,8 +84,8 @@ func TestTaskWaitsForCopiesToMakeWay(t *testing.T) {
 			Measure: func() (Usage, error) { return Usage{Bytes: 64<<20 - free, FreeBytes: free}, nil },
 			Reclaim: func(int64) int64 { return 0 },
 		}
-		s.OnShortage = func(int64) {
-			s.NoteServed()
+		s.OnShortage = func(bytes int64) {
+			s.NoteServed(bytes)
 			if time.Since(began) >= time.Second && copies > 0 {
 				free, copies, began = free+copySize, copies-1, time.Now()
 			}
@@ -114,7 +114,8 @@ func TestAwaitOutlastsSlowRelief(t *testing.T) {
 		wantWait                  time.Duration
 	}{
 		"slow check":          {served: time.Minute, freed: time.Minute + time.Second, want: true, wantWait: time.Minute + time.Second},
-		"slow drop":           {lastNotice: time.Hour, freed: time.Hour, want: true, wantWait: time.Hour},
+		"slow drop":           {lastNotice: never, freed: 10 * time.Minute, want: true, wantWait: 10 * time.Minute},
+		"relief never ends":   {lastNotice: never, freed: never, wantWait: maxReliefWait},
 		"nothing can go":      {served: time.Minute, freed: never, wantWait: time.Minute + reliefTimeout},
 		"leader falls silent": {lastNotice: time.Minute, freed: never, wantWait: time.Minute + reliefTimeout},
 	} {
@@ -124,12 +125,13 @@ func TestAwaitOutlastsSlowRelief(t *testing.T) {
 				if time.Since(began) >= c.freed {
 					return Usage{FreeBytes: 1 << 30}, nil
 				}
-				return Usage{Bytes: 1 << 30}, nil
+				return Usage{Bytes: 1 << 30, FreeBytes: 1 << 20}, nil
 			}}
-			s.OnShortage = func(int64) {
-				if time.Since(began) >= c.served {
-					s.NoteServed()
+			s.OnShortage = func(bytes int64) {
+				if time.Since(began) < c.served {
+					bytes = 1 // another request, which fits
 				}
+				s.NoteServed(bytes)
 				if time.Since(began) < c.lastNotice {
 					s.NoteRelief()
 				}
@@ -139,4 +141,29 @@ func TestAwaitOutlastsSlowRelief(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestLongWaitsInVainAreRare: on a store that is slow to measure, tasks stood still for half of the time.
+func TestLongWaitsInVainAreRare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked time.Time
+		s := &Space{
+			Measure: func() (Usage, error) { return Usage{Bytes: 99 << 30, FreeBytes: 1 << 30}, nil },
+			Reclaim: func(int64) int64 { return 0 },
+		}
+		s.OnShortage = func(bytes int64) {
+			if time.Since(asked) >= time.Minute {
+				s.NoteServed(bytes)
+			}
+		}
+		var waited time.Duration
+		for began := time.Now(); time.Since(began) < 3*time.Hour; time.Sleep(time.Second) {
+			asked = time.Now()
+			s.MakeOrAwait(t.Context(), 2<<30, false)
+			waited += time.Since(asked)
+		}
+		if waited > 20*time.Minute {
+			t.Errorf("got waits of %v in three hours, want a tenth of the time", waited)
+		}
+	})
 }

@@ -1382,8 +1382,8 @@ func (x *PullRequest) GetWithoutFiles() *Executions {
 // that the node has missed.
 type Crowded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Bytes         uint64                 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"` // to free
-	Files         uint64                 `protobuf:"varint,2,opt,name=files,proto3" json:"files,omitempty"` // to free, if there are too few free inodes
+	Bytes         uint64                 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"` // to free
+	Files         uint64                 `protobuf:"varint,6,opt,name=files,proto3" json:"files,omitempty"` // to free, if there are too few free inodes
 	Runs          []*Kept                `protobuf:"bytes,3,rep,name=runs,proto3" json:"runs,omitempty"`
 	CanWait       bool                   `protobuf:"varint,4,opt,name=can_wait,json=canWait,proto3" json:"can_wait,omitempty"` // no work has asked for the space
 	unknownFields protoimpl.UnknownFields
@@ -10051,12 +10051,12 @@ const file_wire_proto_rawDesc = "" +
 	"\x05whole\x18\x03 \x01(\bR\x05whole\"\x82\x01\n" +
 	"\vPullRequest\x123\n" +
 	"\aoutputs\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12>\n" +
-	"\rwithout_files\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\fwithoutFiles\"y\n" +
+	"\rwithout_files\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\fwithoutFiles\"\x85\x01\n" +
 	"\aCrowded\x12\x14\n" +
-	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x14\n" +
-	"\x05files\x18\x02 \x01(\x04R\x05files\x12'\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x14\n" +
+	"\x05files\x18\x06 \x01(\x04R\x05files\x12'\n" +
 	"\x04runs\x18\x03 \x03(\v2\x13.sheaf.wire.v1.KeptR\x04runs\x12\x19\n" +
-	"\bcan_wait\x18\x04 \x01(\bR\acanWait\"D\n" +
+	"\bcan_wait\x18\x04 \x01(\bR\acanWaitJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03\"D\n" +
 	"\x04Kept\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x14\n" +

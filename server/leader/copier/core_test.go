@@ -54,7 +54,9 @@ func newWorld(t *testing.T, jobFields string, nodes ...string) *world {
 
 // commit has a partition of r succeed on a node.
 func (w *world) commit(partition uint32, node string) {
-	w.apply(&fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: node, Session: 1, First: []uint32{partition}, Count: []uint32{1}}}})
+	w.apply(&fsm.ApplyPlan{Placements: []*fsm.Placement{
+		{Run: "r", Node: node, Session: 1, First: []uint32{partition}, Count: []uint32{1}},
+	}})
 	w.apply(&fsm.CommitPartitions{Results: []*wire.Results{{
 		Run: "r", Node: node, Session: 1, Partition: []uint32{partition}, Attempt: []uint32{1},
 		Outcome: []byte{byte(sheaf.OutcomeSucceeded)}, Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{1},
@@ -295,6 +297,22 @@ func TestReliefIsAnnounced(t *testing.T) {
 	w.after(0, "b to c as repair")
 	check(w, "outputs move", reliefMs, "b")
 	check(w, "the move has stalled", stallMs)
+
+	w = newCopiedWorld(t, "c x 1")
+	w.trafficOf("c").in.restsUntilMs = w.nowMs + stallMs
+	w.reportFull("b")
+	check(w, "the target rests from another repair", 0, "b")
+}
+
+// TestDropFollowsFailedMoves: a copy was dropped only after its move had stalled with every node of the cluster.
+func TestDropFollowsFailedMoves(t *testing.T) {
+	w := newCopiedWorld(t, "c x 8", "d x 7", "e x 6", "f x 5")
+	w.submit("next", "")
+	w.reportFull("b")
+	w.after(0, "b to c as repair")
+	w.after(stallMs, "b to d as repair")
+	w.after(stallMs, "b to e as repair")
+	w.after(stallMs, "b evicts [0], whole false, checked [a]", "a to f as repair", "b evicts [], whole true, checked [a]")
 }
 
 // TestHealedLinkCountsAgain: after a source was cut off, runs did not wait for its other links, although it had copied again.

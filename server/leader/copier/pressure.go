@@ -78,20 +78,14 @@ func (p *pass) relieveAll() {
 	}
 }
 
-// isRelieving reports whether a step or a batch that frees space on a node is under way. An intention does not count: work would wait
-// forever for outputs that cannot move.
+// isRelieving reports whether runs are moving off a node, or a step that frees its space is open.
 func (p *pass) isRelieving(node sheaf.NodeID) bool {
 	for _, w := range p.runs {
 		if w.steps[node] {
 			return true
 		}
 	}
-	for _, b := range p.batches {
-		if b.from == node && b.task.isMove && !b.isStalled {
-			return true
-		}
-	}
-	return false
+	return len(p.pressure[node].leaving) > 0
 }
 
 // relief is the space that a node still has to free.
@@ -172,8 +166,15 @@ func needsSpace(snap *state.Snapshot) bool {
 	return false
 }
 
-// canMove reports whether another node seems to have room for what a node stores of a run.
+// canMove reports whether another node seems to have room for what a node stores of a run, and to reach it.
 func (p *pass) canMove(r *state.Run, from *node) bool {
+	failedLinks := 0
+	for l, f := range p.links {
+		failedLinks += bit(1, l.from == from.ID && f.isLasting)
+	}
+	if failedLinks >= maxFailedLinks {
+		return false
+	}
 	for h := range r.HoldingsOn(from.Number, true) {
 		return slices.ContainsFunc(p.nodes.lasting, func(n *node) bool {
 			o, _ := p.admits(n, r, from, forRepair)
