@@ -146,21 +146,21 @@ func TestAwaitOutlastsSlowRelief(t *testing.T) {
 // TestLongWaitsInVainAreRare: on a store that is slow to measure, tasks stood still for half of the time.
 func TestLongWaitsInVainAreRare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked time.Time
+		var requestTime time.Time
 		s := &Space{
 			Measure: func() (Usage, error) { return Usage{Bytes: 99 << 30, FreeBytes: 1 << 30}, nil },
 			Reclaim: func(int64) int64 { return 0 },
 		}
 		s.OnShortage = func(bytes int64) {
-			if time.Since(asked) >= time.Minute {
+			if time.Since(requestTime) >= time.Minute {
 				s.NoteServed(bytes)
 			}
 		}
 		var waited time.Duration
 		for began := time.Now(); time.Since(began) < 3*time.Hour; time.Sleep(time.Second) {
-			asked = time.Now()
+			requestTime = time.Now()
 			s.MakeOrAwait(t.Context(), 2<<30, false)
-			waited += time.Since(asked)
+			waited += time.Since(requestTime)
 		}
 		if waited > 20*time.Minute {
 			t.Errorf("got waits of %v in three hours, want a tenth of the time", waited)
