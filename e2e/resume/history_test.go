@@ -116,7 +116,7 @@ func TestHistories(t *testing.T) {
 		for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 			t.Run(fmt.Sprintf("%s/seed %d", s.name, seed), func(t *testing.T) {
 				t.Parallel()
-				h := &history{scenario: s, random: seeded.Rand(seed, uint64(i)),
+				h := &history{scenario: s, random: seeded.Rand(seed, uint64(i)), killedOutputs: map[string]string{},
 					inputs: map[string]string{"work.sh": workScript, "lib.sh": "version=100\n"}}
 				h.project = newProject(t, h.inputs)
 				h.user.IsRoot = (uint64(i)+seed)%3 == 0 // a third of them, if the test runs as root
@@ -138,6 +138,9 @@ type history struct {
 	deleted bool
 
 	overwritten []string // the outputs that the user has replaced by overwrittenOutput
+	// killedOutputs has the outputs that runs have placed before kill -9. The last of them may have no record.
+	killedOutputs    map[string]string
+	missesUnfinished bool // a run has reported that an unfinished item is gone
 }
 
 const overwrittenOutput = "another end\n"
@@ -166,7 +169,8 @@ func (h *history) play() {
 	if want := countLine.ReplaceAllString(loud, ""); quiet != want {
 		h.t.Errorf("-q: got %q, want %q", quiet, want)
 	}
-	got := h.mustRun(h.withFlags("-resume -prune -q"))           // what the user has to act on is printed even so
+	got := h.mustRun(h.withFlags("-resume -prune -q")) // what the user has to act on is printed even so
+	h.noteMissing(got.Stderr)
 	if h.deleted && strings.Contains(got.Stderr, "is kept in") { // after kill -9, nobody knows that no task deleted the item
 		h.mustRun("rm -r out/.sheaf-kept-*")
 	}
@@ -196,8 +200,11 @@ func (h *history) play() {
 			h.t.Errorf("%s: got %q, want %q", name, gotTree[name], content)
 		}
 	}
-	for name := range gotTree {
+	for name, content := range gotTree {
 		_, wanted := wantTree[name]
+		if h.missesUnfinished && h.killedOutputs[name] == content && content != "" { // -prune deletes nothing without a record
+			continue
+		}
 		if !wanted && (!h.deleted || strings.HasPrefix(name, "out/") || strings.Contains(name, ".sheaf") || strings.Count(name, ".") > 3) {
 			h.t.Errorf("got the file %s, want none", name)
 		}
@@ -205,6 +212,10 @@ func (h *history) play() {
 	if again := h.mustRun(h.withFlags("-resume")); len(again.calls) > 0 || again.Stdout != want.Stdout {
 		h.t.Errorf("a further -resume: got calls %q and stdout\n%s\nwant no calls and\n%s", again.calls, again.Stdout, want.Stdout)
 	}
+}
+
+func (h *history) noteMissing(stderr string) {
+	h.missesUnfinished = h.missesUnfinished || h.deleted && strings.Contains(stderr, "that the earlier run did not finish")
 }
 
 func sortedLines(text string) []string { return slices.Sorted(strings.Lines(text)) }
@@ -346,6 +357,7 @@ func (h *history) attempt() {
 // which the outputs of finished rows would get other numbers.
 func (h *history) checkCode(got, want int, stderr string) {
 	h.t.Helper()
+	h.noteMissing(stderr)
 	if h.deleted && strings.Contains(stderr, "the list lacks") || h.name == "rows" && strings.Contains(stderr, "{#} has changed") {
 		want = 2
 	}
@@ -361,7 +373,7 @@ func (h *history) interrupt(flags, item string, signal syscall.Signal) {
 	if flags += " -j 3"; h.destructive {
 		flags = strings.Replace(flags, "3", "1", 1)
 	}
-	cmd := h.command(h.withFlags(flags), "_BLOCK="+item)
+	before, cmd := h.tree(), h.command(h.withFlags(flags), "_BLOCK="+item)
 	process, err := harness.StartProcess(cmd, filepath.Join(h.root, "log"))
 	h.check(err)
 	defer process.Kill()
@@ -373,9 +385,15 @@ func (h *history) interrupt(flags, item string, signal syscall.Signal) {
 	_ = cmd.Process.Signal(signal) // it may have ended
 	harness.WaitFor(h.t, "the command to exit", func() bool { return !process.Running() })
 	h.t.Logf("$ %s, %s at %s: %s\n%s", h.withFlags(flags), signal, item, process.State(), process.Log())
-	if h.exists("../blocked") {
-		checkSignaled(h.t, process, signal)
-	} else {
+	h.noteMissing(process.Log())
+	if !h.exists("../blocked") {
 		h.checkCode(process.State().ExitCode(), 0, process.Log())
+		return
+	}
+	checkSignaled(h.t, process, signal)
+	for name, content := range h.tree() {
+		if signal == syscall.SIGKILL && strings.HasPrefix(name, "out/") && content != before[name] && content != "staging" {
+			h.killedOutputs[name] = content
+		}
 	}
 }
