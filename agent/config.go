@@ -59,9 +59,10 @@ type Config struct {
 	Federation *FederationConfig `hcl:"federation,block"`
 	Cluster    *ClusterConfig    `hcl:"cluster,block"`
 
-	files    []string // from which it was read
-	warnings []string // about settings that come from another file than the rest of their block
-	isFinal  bool
+	files         []string // from which it was read
+	warnings      []string // about settings that come from another file than the rest of their block
+	joinTokenFile string   // of a transient client
+	isFinal       bool
 }
 
 // Ports are the ports of an agent. A port missing in a file gets its default; 0 in code picks any free port.

@@ -35,7 +35,7 @@ func (c Config) isolation(dst *client.Config) (err error) {
 
 // privatePaths lists the agent's data, keys, credentials and configuration, and the token of its user. Unset ones are "".
 func (c Config) privatePaths() []string {
-	paths := []string{c.DataDir, packageConfigDir, c.Server.SecretsKeyFile}
+	paths := []string{c.DataDir, packageConfigDir, c.Server.SecretsKeyFile, c.joinTokenFile}
 	if c.Gossip != nil && c.Gossip.Key != "" || len(c.Client.Plugins) > 0 { // other settings are no secrets
 		paths = append(paths, c.files...)
 	}

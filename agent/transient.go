@@ -21,6 +21,8 @@ import (
 // JoinOptions configure a transient client.
 type JoinOptions struct {
 	Token string
+	// TokenFile is where Token was read from, or "". If it leads to a regular file, that is hidden from tasks like a key.
+	TokenFile string
 	// Pipe, if not nil, carries the token and all connections; see [Agent.ServePipe]. At its end the client kills its tasks and stops.
 	Pipe io.ReadWriteCloser
 	// Config may have a client block, a datacenter and a log level.

@@ -120,7 +120,10 @@ func poolJoin(e *env) *cobra.Command {
 				if err != nil {
 					return exit.Usagef("-token-file: %v", redactToken(err, tokenFile))
 				}
-				opts.Token = string(token)
+				opts.Token, opts.TokenFile = string(token), tokenFile
+				if tokenFile == "-" {
+					opts.TokenFile = "/dev/stdin"
+				}
 			}
 			if opts.AnyRuntime { // without an engine, the drivers say what is missing
 				opts.Engine = localagent.FindEngine(c.Context())
