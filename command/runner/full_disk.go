@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/sheaf-run/agent/command/term/exit"
@@ -40,8 +41,19 @@ func (s *session) watchWhileDiskLasts(ctx context.Context) ([]sheaf.RunSummary, 
 		a := s.conn.Agent()
 		err = s.endEarly(exit.Unplaced, fmt.Sprintf("too little space is left in %q for another task: the run was stopped\n"+
 			"free some space there, or set %s to a directory on a larger disk", a.Dir, a.DirVariable))
+	} else if slices.ContainsFunc(runs, ranOutOfSpace) { // fast tasks fill the disk before the node notices
+		a := s.conn.Agent()
+		s.UI.Warnf("tasks have found a disk full, and their outputs are stored in %q until the run ends\n"+
+			"free some space there, or set %s to a directory on a larger disk", a.Dir, a.DirVariable)
 	}
 	return runs, err
+}
+
+// ranOutOfSpace reports whether a task has failed with the message of ENOSPC.
+func ranOutOfSpace(run sheaf.RunSummary) bool {
+	return slices.ContainsFunc(run.Failures, func(g sheaf.ErrorGroup) bool {
+		return strings.Contains(strings.ToLower(g.Example), syscall.ENOSPC.Error())
+	})
 }
 
 // awaitFullDisk returns once the runs wait only for disk space, or ctx is done.

@@ -34,6 +34,7 @@ type fakeTarget struct {
 	onWatch  func() // may be nil
 	rejected string // the name of a job whose submission fails
 	waiting  []string
+	failures []sheaf.ErrorGroup
 	agent    *localagent.Agent
 
 	mu        sync.Mutex
@@ -91,7 +92,8 @@ func (f *fakeTarget) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case f.onWatch != nil:
 		f.onWatch()
 	}
-	_ = json.NewEncoder(w).Encode(sheaf.RunSummary{RunStub: run, Waiting: f.waiting}) // the command may have stopped watching
+	summary := sheaf.RunSummary{RunStub: run, Waiting: f.waiting, Failures: f.failures}
+	_ = json.NewEncoder(w).Encode(summary) // the command may have stopped watching
 }
 
 func (*fakeTarget) Slots() (int, bool) { return 0, false }
@@ -209,6 +211,21 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("got %v with exit code %d, want the directory and %d", err, exit.Code(err), exit.Unplaced)
 	}
 	f.checkCalls(t, "connect", "while", "submit a", "last a", "flush a", "stop a")
+}
+
+// TestTasksFillTheDisk: tasks failed before the node had noticed that their outputs fill its disk, and nothing said which disk that was.
+func TestTasksFillTheDisk(t *testing.T) {
+	for stderr, want := range map[string]bool{"cp: error writing 'out/a': No space left on device": true, "cp: no such file": false} {
+		r, _ := newRunner(t, target.Traits{Name: "local", Local: true})
+		var printed bytes.Buffer
+		r.UI.Stderr = &printed
+		f := newFakeTarget(t, sheaf.RunFailed)
+		f.failures, f.agent = []sheaf.ErrorGroup{{Count: 1, Example: stderr}}, &localagent.Agent{Dir: "/small", DirVariable: "TMPDIR"}
+		err := r.Run(t.Context(), f, newJobs("a"))
+		if exit.Code(err) != exit.RunFailed || strings.Contains(printed.String(), "/small") != want {
+			t.Errorf("%s: got %v and %q, want a failed run, and the directory = %t", stderr, err, &printed, want)
+		}
+	}
 }
 
 // TestPipelineStartsWhole: all runs are created on hold, with the flags applied, and are released from the last to the first.
