@@ -100,6 +100,16 @@ type Levels struct {
 	Level  int         `json:"level"`  // at which the log is written
 	Newest int         `json:"newest"` // that the leader's version supports
 	Waits  []LevelWait `json:"waits"`  // the servers that block the newest level
+	// Clients are those that block the newest level until they are upgraded or down.
+	Clients []LevelClient `json:"clients,omitempty"`
+}
+
+// LevelClient is a client that blocks the newest level.
+type LevelClient struct {
+	ID       sheaf.NodeID `json:"id"`       // of its node
+	Name     string       `json:"name"`     // of its node
+	Version  string       `json:"version"`  // of its agent
+	Supports int          `json:"supports"` // the highest level that it supports
 }
 
 // LevelWait is a server that blocks the newest level.

@@ -11,9 +11,9 @@ import (
 )
 
 func operatorLevel(e *env) *cobra.Command {
-	return apiCommand(e, "level", "Show the level of the log's format, and the servers that hold it back",
+	return apiCommand(e, "level", "Show the level of the log's format, and the agents that hold it back",
 		"Prints the level of the log's format. New features need a higher level, which the leader sets as soon as all servers "+
-			"support it.\n"+
+			"and ready clients support it.\n"+
 			"Until then every server can be rolled back to its earlier version; afterwards earlier versions reject its data directory.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			levels, err := client.Levels(ctx)
@@ -24,12 +24,15 @@ func operatorLevel(e *env) *cobra.Command {
 				return err
 			}
 			e.ui.Printf("level   %d\nnewest  %d\n", levels.Level, levels.Newest)
-			if len(levels.Waits) == 0 {
+			if len(levels.Waits)+len(levels.Clients) == 0 {
 				return nil
 			}
-			rows := [][]string{{"SERVER", "VERSION", "SUPPORTS", "REASON"}}
+			rows := [][]string{{"AGENT", "VERSION", "SUPPORTS", "REASON"}}
 			for _, server := range levels.Waits {
 				rows = append(rows, []string{cmp.Or(server.Name, server.ID), server.Version, fmt.Sprint(server.Supports), server.Reason})
+			}
+			for _, c := range levels.Clients {
+				rows = append(rows, []string{c.Name, c.Version, fmt.Sprint(c.Supports), "upgrade this client, or stop it"})
 			}
 			e.ui.Println()
 			return e.ui.Table(rows)

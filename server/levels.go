@@ -14,6 +14,8 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/consensus"
+	"github.com/sheaf-run/agent/server/leader"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -184,6 +186,7 @@ type Levels struct {
 	// Blockers lists the servers that keep the log from the newest level, with the level that each supports. Only the
 	// leader knows them.
 	Blockers []LevelBlocker
+	Clients  []*state.Node // that keep it from the newest level, by name
 }
 
 // LevelBlocker is a server that does not support the newest level, or has not reported that it does.
@@ -200,6 +203,7 @@ func (s *Server) Levels() Levels {
 	if !s.IsLeader() || l.Level >= l.Newest {
 		return l
 	}
+	l.Clients = leader.ClientsBelow(s.Snapshot(), level.Newest)
 	s.levels.mu.Lock()
 	reports := maps.Clone(s.levels.reports)
 	s.levels.mu.Unlock()
@@ -217,8 +221,11 @@ func (s *Server) Levels() Levels {
 	return l
 }
 
-// levelError returns the error if something needs a higher level of the log than it has. It names the servers that hold the
-// level back.
+// maxNamedBlockers keeps an error short in a large cluster.
+const maxNamedBlockers = 10
+
+// levelError returns the error if something needs a higher level of the log than it has. It names the servers and clients that hold
+// the level back.
 func (s *Server) levelError(feature string, required uint32) error {
 	levels := s.Levels()
 	var names []string
@@ -227,26 +234,19 @@ func (s *Server) levelError(feature string, required uint32) error {
 			names = append(names, cmp.Or(w.Name, w.ID))
 		}
 	}
+	for _, n := range levels.Clients {
+		if level.ForNode(n.Attributes) < int(required) {
+			names = append(names, "client "+n.Name)
+		}
+	}
+	if len(names) > maxNamedBlockers {
+		names = append(names[:maxNamedBlockers], fmt.Sprintf("and %d more", len(names)-maxNamedBlockers))
+	}
 	e := sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", feature, required, levels.Level).
-		WithHint("all servers support that level, and it rises in a moment: try again")
+		WithHint("all agents support that level, and it rises in a moment: try again")
 	if len(names) > 0 {
 		e.Msg += ", held back by " + strings.Join(names, ", ")
-		e.Hint = "`agent operator level` says what to do about these servers"
+		e.Hint = "`agent operator level` says what to do about these agents"
 	}
 	return e
-}
-
-// ReachesLevel reports whether the log is at a level. The leader raises it first, if it can.
-func (s *Server) ReachesLevel(ctx context.Context, required uint32) bool {
-	if t := s.term.Load(); t != nil {
-		return t.ReachesLevel(ctx, required)
-	}
-	return s.Snapshot().Level() >= required
-}
-
-// HasRegionBelow reports whether one of a job's regions is known not to support a level.
-func (s *Server) HasRegionBelow(job *sheaf.Job, required uint32) bool {
-	t := s.term.Load()
-	return t != nil && job.Multiregion != nil &&
-		slices.ContainsFunc(job.Multiregion.Regions, func(r sheaf.RegionCount) bool { return t.Hub.IsRegionBelow(r.Name, required) })
 }

@@ -48,7 +48,7 @@ func (s *Server) DescribeStanding(snap *state.Snapshot, x *state.Standing, detai
 			out.NeedRepair++
 		}
 		if slice.State == sheaf.SliceBlocked { // the log records it after a minute
-			out.Blocked = cmp.Or(out.Blocked, x.Slices.Edit(slice.Params).Blocked)
+			out.Blocked = cmp.Or(out.Blocked, x.Slices.Edit(slice.Params, sheaf.CurrentDateRule).Blocked)
 		}
 		if detail == AllSlices || detail == OpenSlices && slice.State.IsOpen() {
 			out.Slices = append(out.Slices, slice)

@@ -298,7 +298,7 @@ type Notify struct {
 }
 
 // DefaultReuseMeta is in the meta of a job that has reuse although it does not state it. The traces of its tasks note a TCP connection,
-// which makes it run again. Agents of 0.9.0 cannot read such traces, so other jobs do not get them.
+// which makes it run again. A job that states reuse has decided that for itself.
 const DefaultReuseMeta = "sheaf.default_reuse"
 
 // SoftwareArgument returns "conda" or "python" if the job has one of them, or "".

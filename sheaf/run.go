@@ -133,7 +133,6 @@ const (
 	CopyFull        = "full"        // no other client has room
 	CopyUnreachable = "unreachable" // the clients cannot reach each other
 	CopyUnreadable  = "unreadable"  // the first copy cannot be read
-	CopyOutdated    = "outdated"    // a client runs an earlier release
 	CopyNoClient    = "no_client"   // the other clients are ineligible or draining, or there are none
 )
 

@@ -1,6 +1,7 @@
 package sheaf
 
 import (
+	"cmp"
 	"strings"
 	"time"
 )
@@ -78,7 +79,7 @@ const timeSuffix = ".time"
 // TimeValue returns the name of the value that separates the slices of a job whose work depends on its scheduled time.
 func TimeValue(job string) string { return job + timeSuffix }
 
-// IsDate reports whether a value begins with an ISO date. Only such values are ordered.
+// IsDate reports whether a value begins with an ISO date.
 func IsDate(value string) bool {
 	if len(value) < len(time.DateOnly) || value[4] != '-' {
 		return false
@@ -87,28 +88,57 @@ func IsDate(value string) bool {
 	return err == nil
 }
 
-// Date returns the greatest of the values that is a date, or else the date of a scheduled time, or "".
-func (p *Params) Date() (date string) {
-	scheduled := ""
-	for name, value := range *p {
+// shortDate returns the ISO form of a month such as 2026-11, or of a day such as 20261201, and "" for any other value. Numbers of other
+// centuries are more likely IDs.
+func shortDate(value string) string {
+	if !strings.HasPrefix(value, "19") && !strings.HasPrefix(value, "20") {
+		return ""
+	}
+	if day, err := time.Parse("20060102", value); err == nil {
+		return day.Format(time.DateOnly)
+	}
+	if _, err := time.Parse("2006-01", value); err == nil {
+		return value
+	}
+	return ""
+}
+
+// DateRule says which values are dates. Old logs replay by the rule of their time.
+type DateRule uint8
+
+// The rules for dates.
+const (
+	CurrentDateRule DateRule = iota // also months, and days without dashes
+	FirstDateRule                   // only values that begin with an ISO date
+)
+
+// Date returns the date of some values in a form that sorts, or "". It is the greatest ISO date, or else the date of a scheduled time, or
+// else the greatest month or day without dashes.
+func (r DateRule) Date(values Params) string {
+	var date, scheduled, short string
+	for name, value := range values {
 		switch {
 		case !IsDate(value):
+			if r == CurrentDateRule {
+				short = max(short, shortDate(value))
+			}
 		case strings.HasSuffix(name, timeSuffix):
 			scheduled = max(scheduled, value[:len(time.DateOnly)])
 		default:
 			date = max(date, value)
 		}
 	}
-	if date == "" {
-		return scheduled
-	}
-	return date
+	return cmp.Or(date, scheduled, short)
 }
+
+// Date is [DateRule.Date] by the current rule.
+func (p *Params) Date() (date string) { return CurrentDateRule.Date(*p) }
 
 // Submission is when a run of a job was submitted, and with which values. Those may be nil.
 type Submission struct {
 	Params *Params
 	Time   time.Time
+	Rule   DateRule
 }
 
 // maxZoneOffset is how far the date of a time zone is ahead of that of UTC at most.
@@ -120,7 +150,7 @@ func (s Submission) HasLaterDate(other Submission) bool {
 	if s.Params == nil || other.Params == nil {
 		return false
 	}
-	date, otherDate := s.Params.Date(), other.Params.Date()
+	date, otherDate := s.Rule.Date(*s.Params), other.Rule.Date(*other.Params)
 	today := s.Time.UTC().Add(maxZoneOffset).Format(time.DateOnly)
-	return otherDate != "" && date > otherDate && date[:len(time.DateOnly)] <= today
+	return otherDate != "" && date > otherDate && date[:min(len(date), len(today))] <= today
 }

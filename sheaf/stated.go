@@ -3,7 +3,6 @@ package sheaf
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 )
 
 // For a few settings, a stated false or 0 differs from none. Each has a second field for that, and its JSON has the value itself.
@@ -140,22 +139,4 @@ func (j *Job) StatedZeros() (fields []*bool) {
 		fields = append(fields, &t.KillsBackground)
 	}
 	return fields
-}
-
-// HasStatedZeros reports whether one of [Job.StatedZeros] is set.
-func (j *Job) HasStatedZeros() bool {
-	return slices.ContainsFunc(j.StatedZeros(), func(isStated *bool) bool { return *isStated })
-}
-
-// WaiveChecks states each setting that an error would otherwise ask for.
-func (j *Job) WaiveChecks() {
-	for _, isStated := range j.StatedZeros() {
-		*isStated = true
-	}
-	for i := range j.Inputs {
-		j.Inputs[i].AllowEmpty = true
-	}
-	if s := j.Split; s != nil && s.Combine != nil && s.GroupBy == "" {
-		s.GroupRest = GroupRestDrop
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/standing/periodic"
@@ -67,20 +66,16 @@ func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, 
 	}
 }
 
-// applyDefaults sets what the servers decide at submission. Below the level of those defaults, a stated false or 0 is what a job gets
-// anyway. id names the run, or is "": a repeated request must yield the job of its first.
+// applyDefaults sets what the servers decide at submission. id names the run, or is "": a repeated request must yield the job of its
+// first, which may have been stored before there were such defaults.
 func (a *API) applyDefaults(ctx context.Context, job *sheaf.Job, id sheaf.RunID) {
-	hasLevel := a.Server.ReachesLevel(ctx, level.Defaults)
-	hasDefaults := hasLevel && !a.Server.HasRegionBelow(job, level.Defaults)
-	if r := a.Server.Snapshot().Run(id); r != nil {
-		required, _ := level.ForJob(r.Job)
-		hasLevel, hasDefaults = required >= level.Defaults, required >= level.Defaults
+	if r := a.Server.Snapshot().Run(id); r != nil && !r.HasDefaults {
+		job.Administrator = false
+		for _, isStated := range job.StatedZeros() {
+			*isStated = false
+		}
+		return
 	}
-	job.Administrator = hasDefaults && a.ACL && aclFrom(ctx).IsManagement() && accessFrom(ctx).region == ""
-	if hasDefaults {
-		jobspec.SubmissionDefaults(job)
-	}
-	for _, isStated := range job.StatedZeros() {
-		*isStated = *isStated && hasLevel
-	}
+	job.Administrator = a.ACL && aclFrom(ctx).IsManagement() && accessFrom(ctx).region == ""
+	jobspec.SubmissionDefaults(job)
 }

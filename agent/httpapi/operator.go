@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/state"
@@ -45,6 +46,10 @@ func (a *API) levels(context.Context, *struct{}) (*Body[api.Levels], error) {
 	out := api.Levels{Level: int(levels.Level), Newest: int(levels.Newest), Waits: []api.LevelWait{}}
 	for _, w := range levels.Blockers {
 		out.Waits = append(out.Waits, api.LevelWait{Server: toAPIServer(w.Member), Supports: int(w.Supports), Reason: levelWaitReason(w)})
+	}
+	for _, n := range levels.Clients {
+		out.Clients = append(out.Clients, api.LevelClient{ID: n.ID, Name: n.Name, Version: n.Attributes["sheaf.version"],
+			Supports: level.ForNode(n.Attributes)})
 	}
 	return &Body[api.Levels]{Body: out}, nil
 }

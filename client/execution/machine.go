@@ -99,7 +99,7 @@ type Result struct {
 	CPUMs      uint32
 	PeakKiB    uint32
 	Digest     [32]byte
-	Content    uint64 // see output.Manifest.Content; 0 if it is unknown, or the log cannot store it
+	Content    uint64 // see output.Manifest.Content; 0 if it is unknown
 	Text       *Text
 	// Unwanted results belong to killed executions: their record is kept for its logs and never sent.
 	Unwanted bool

@@ -13,7 +13,6 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -158,9 +157,7 @@ func (c *collector) finish(x *execution.Execution, work *collection, failure *co
 	}
 	t.manifest, x.Result.HasObjects = work.manifest, x.Run.Uploads && output.HasObjects(work.manifest)
 	d := runState(x.Run)
-	if d.spec.GetLevel() >= level.Samples {
-		x.Result.Content = work.content
-	}
+	x.Result.Content = work.content
 	d.largestOutput = max(d.largestOutput, work.bytes)
 	if work.wanted && x.Stop != execution.StopKilled {
 		c.deliverer.count(x, work)

@@ -66,9 +66,6 @@ func (t *runTable) add(spec *wire.RunSpec) (*execution.Run, error) {
 		return nil, fmt.Errorf("read the job of run %s: %w", id, err)
 	}
 	job = job.DetachSheet()
-	if spec.GetLevel() < level.Defaults { // such a log cannot record the remedies
-		job.WaiveChecks()
-	}
 	t.resolveCores(job)
 	r, err := t.ensure(id)
 	if err != nil {

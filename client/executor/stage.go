@@ -17,7 +17,6 @@ import (
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -188,7 +187,7 @@ const minReportedDownload = time.Second
 func (s *stager) reportDownloads() (list []*wire.Fetching) {
 	for r := range s.loop.Core.Runs {
 		for x := range r.Executions {
-			if t := findTask(x); t != nil && t.background != "" && !x.Exited && runState(r).spec.GetLevel() >= level.Defaults {
+			if t := findTask(x); t != nil && t.background != "" && !x.Exited {
 				list = append(list, &wire.Fetching{Run: string(r.BaseID()),
 					Background: fmt.Sprintf("partition %d, for %s", x.Partition, t.background)})
 				break

@@ -41,7 +41,7 @@ type Transfer struct {
 	Locks *Locks
 	// Peer connects to the service of the node at an address.
 	Peer func(address string) (wire.NodesClient, error)
-	// The rest is only for a Fetch with Pull. Room is how many bytes may be stored, and Reclaim frees space for some of those.
+	// Room is how many bytes may be stored, and Reclaim frees space for some of those.
 	Room     int64
 	Reclaim  func(bytes int64)
 	Progress func(*wire.Fetched)
@@ -57,9 +57,7 @@ func (t *Transfer) Do(ctx context.Context) *wire.Fetched {
 	t.reply = &wire.Fetched{Id: f.GetId(), Kept: &wire.Executions{Run: f.GetOutputs().GetRun()}, Unreadable: &wire.Executions{}}
 	ctx, cancel := context.WithCancelCause(datatoken.NewContext(ctx, f.GetToken()))
 	defer cancel(nil)
-	if f.GetPull() {
-		go t.watch(ctx, cancel)
-	}
+	go t.watch(ctx, cancel)
 	switch err := t.do(ctx); {
 	case errors.Is(err, errFull), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		t.reply.Refusal, t.reply.Error = errFull.Error(), "its disk is full"
@@ -101,7 +99,7 @@ func (t *Transfer) admit(bytes int64) error {
 
 // received counts bytes that have arrived. That bounds logs and manifests, whose size is not known before.
 func (t *Transfer) received(bytes int) error {
-	if t.bytes.Add(int64(bytes))-bufferSize > t.Room && t.Fetch.GetPull() {
+	if t.bytes.Add(int64(bytes))-bufferSize > t.Room {
 		return errFull
 	}
 	return nil
@@ -135,12 +133,8 @@ func (t *Transfer) do(ctx context.Context) error {
 	defer unlock()
 	stored, wanted := t.findIntact(ctx, st, items)
 	if len(wanted) > 0 {
-		pull := t.pullByFile
-		if t.Fetch.GetPull() {
-			pull = t.pull
-		}
 		var pulled []item
-		pulled, err = pull(ctx, st, peer, wanted)
+		pulled, err = t.pull(ctx, st, peer, wanted)
 		stored = append(stored, pulled...)
 	}
 	if len(stored) == 0 {
@@ -213,7 +207,7 @@ func (t *Transfer) copyMergedManifest(ctx context.Context, st *store.Run, peer w
 	if st.HasMerged(attempt, [32]byte(digest)) {
 		return nil
 	}
-	if t.Fetch.GetPull() && t.Room <= 0 {
+	if t.Room <= 0 {
 		return errFull
 	}
 	ctx, cancel := context.WithCancel(ctx)

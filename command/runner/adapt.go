@@ -1,14 +1,12 @@
 package runner
 
 import (
-	"crypto/rand"
 	"maps"
 	"path/filepath"
 	"sync"
 
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deps"
@@ -31,9 +29,6 @@ func (r *Runner) adapt(jobs []*sheaf.Job) error {
 		}
 		if r.Jobs > 0 && !r.hasShell() { // the shell limits all jobs together
 			r.shareParallelism(job, jobs)
-		}
-		if job.Task.Worker != nil && r.On.Standing && r.ownsRuns() { // clients of 0.9.0 pass workers on if the meta is equal
-			setMeta(job, localexec.InvocationMeta, rand.Text())
 		}
 		if err := r.markUploads(job); err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,6 +26,9 @@ var publicPackages = []string{"./api", "./sheaf", "./drivers", "./drivers/plugin
 // releasedAPI has the export data of each of these packages in the last release.
 const releasedAPI = "testdata/public_api.zip"
 
+// removedNames are gone on purpose since the last release. The changelog must name each.
+var removedNames = []string{"WaiveChecks", "HasStatedZeros", "CopyOutdated"}
+
 // TestPublicAPIStaysCompatible fails if a program that was written against the last release would no longer compile.
 func TestPublicAPIStaysCompatible(t *testing.T) {
 	if *recordAPI != "" {
@@ -35,8 +39,15 @@ func TestPublicAPIStaysCompatible(t *testing.T) {
 	if len(old.Packages) != len(publicPackages) {
 		t.Fatalf("got %d packages of the release, want %d", len(old.Packages), len(publicPackages))
 	}
+	changelog, err := os.ReadFile("../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, change := range apidiff.ModuleChanges(old, current).Changes {
-		if !change.Compatible {
+		isAnnounced := slices.ContainsFunc(removedNames, func(name string) bool {
+			return strings.HasSuffix(change.Message, "."+name+": removed") && bytes.Contains(changelog, []byte(name))
+		})
+		if !change.Compatible && !isAnnounced {
 			t.Error(change.Message)
 		}
 	}

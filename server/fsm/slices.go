@@ -87,7 +87,7 @@ func (s *step) putSlice(x *state.Standing, slice *state.Slice) {
 
 // recordRun changes x, which must be a copy.
 func (s *step) recordRun(x *state.Standing, values sheaf.Params, run state.SliceRun) {
-	slice := x.Slices.Edit(values)
+	slice := x.Slices.Edit(values, s.DateRule())
 	run.Recorded = s.Index()
 	slice.Record(run)
 	s.putSlice(x, slice)
@@ -164,7 +164,7 @@ func (s *step) recordMissed(x *state.Standing, missed []*MissedSlice) (isAnyNew 
 		if x.Slices == nil || len(x.Slices.All) >= sheaf.MaxSlices {
 			break
 		}
-		if slice := x.Slices.Edit(m.Slice.values()); slice.HasValues() && !slice.HasRun() && !slice.IsSkipped() {
+		if slice := x.Slices.Edit(m.Slice.values(), s.DateRule()); slice.HasValues() && !slice.HasRun() && !slice.IsSkipped() {
 			slice.MissedMs, slice.HasFailed, isAnyNew = m.DueMs, true, true
 			s.putSlice(x, slice)
 		}
@@ -213,7 +213,7 @@ func (s *step) updateSlice(c *UpdateSlice) error {
 	if base == nil {
 		return sheaf.Conflict.Errorf("standing job %q has no such slice", x.Name)
 	}
-	if x.Slices.Edit(values).HasFailed && base.Last.Status == sheaf.RunSucceeded {
+	if x.Slices.Edit(values, s.DateRule()).HasFailed && base.Last.Status == sheaf.RunSucceeded {
 		s.notify(x.Job(), state.Notification{Message: values.String() + " is up to date", Params: &values}, sheaf.NotifyRecovered)
 	}
 	run := base.Last
@@ -228,7 +228,7 @@ func (s *step) blockSlice(c *BlockSlice) error {
 	if err != nil {
 		return err
 	}
-	slice := x.Slices.Edit(c.Slice.values())
+	slice := x.Slices.Edit(c.Slice.values(), s.DateRule())
 	slice.Blocked = ""
 	if c.Blocked {
 		slice.Blocked = StoredReason(c.Reason)
@@ -248,7 +248,7 @@ func (s *step) skipSlice(c *SkipSlice) error {
 	if err != nil {
 		return err
 	}
-	slice := x.Slices.Edit(c.Slice.values())
+	slice := x.Slices.Edit(c.Slice.values(), s.DateRule())
 	if r := s.Peek(slice.Last.Run); r != nil && !r.Status.Terminal() {
 		return sheaf.Conflict.Errorf("run %s is working on %s", r.ID, slice.Values.String()).
 			WithHintf("stop it first: agent job stop %s", r.ID)

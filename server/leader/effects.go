@@ -61,8 +61,6 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, old *state.Snapshot, m
 	}
 	if e.Nodes {
 		t.nodesChanged()
-	} else if e.Level {
-		t.Copier.NodesChanged()
 	}
 	if reply.Sealed && e.RunIfSealed != "" {
 		t.runChanged(e.RunIfSealed)
@@ -122,6 +120,7 @@ func (t *Term) nodesChanged() {
 	}
 	t.Recovery.Wake()
 	t.Copier.NodesChanged()
+	t.raiser.Wake()
 	if t.Links != nil {
 		t.Links.NodesChanged()
 	}

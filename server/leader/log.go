@@ -73,11 +73,6 @@ func (t *Term) RequireLevel(ctx context.Context, c *fsm.Command) error {
 	return nil
 }
 
-// ReachesLevel reports whether the log is at a level, and raises it first if all servers support that.
-func (t *Term) ReachesLevel(ctx context.Context, required uint32) bool {
-	return t.Snapshot().Level() >= required || t.raiseLevelTo(ctx, required)
-}
-
 // timeoutError is the error for a caller that stopped waiting for the reply.
 func timeoutError(cause error) error {
 	return sheaf.TimedOut.New("the servers did not answer in time").WithCause(cause).WithHint("it may have been done: asking again is safe")

@@ -369,7 +369,7 @@ func (w *standingSim) checkResults() {
 		if r.Job.Name != "up" || !r.Complete() || newest[day(r)].ID != id || w.store.Snapshot().Run(id) == nil || read[w.content[id]] {
 			continue
 		}
-		if w.store.Snapshot().Standing("default", "down").Slices.Edit(*r.Job.Params()).Blocked == "" {
+		if w.store.Snapshot().Standing("default", "down").Slices.Edit(*r.Job.Params(), sheaf.CurrentDateRule).Blocked == "" {
 			w.t.Errorf("result of %s: got no run and no record, want one of them", id)
 		}
 		if !w.lost[id] {

@@ -116,6 +116,7 @@ type Term struct {
 	retention  *retention.Reaper
 	adopter    *reuse.Adopter
 	deadlines  *deadlineTimer
+	raiser     *levelRaiser
 
 	config     Config
 	components []component
@@ -132,6 +133,7 @@ func New(c Config) *Term {
 	t := &Term{config: c, Broker: broker.New()}
 	env := control.Env{Snapshot: c.Store.Snapshot, Log: t, Clock: startClock(c), Logger: c.Logger}
 	t.Env = env
+	t.raiser = &levelRaiser{control.NewLoop(env), func(ctx context.Context) (uint32, <-chan struct{}) { return t.config.SupportedLevel(ctx) }}
 	t.Tracker = tracker.New(env.Snapshot)
 	t.rejections = rejection.NewJudge(env.Snapshot, func(snap *state.Snapshot, r *state.Run) []sheaf.NodeID {
 		return t.Evaluator.Preparers(snap, r)
@@ -196,7 +198,7 @@ func New(c Config) *Term {
 		&standing.Pruner{Loop: control.NewLoop(env)},
 		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor, t.balancer, t.Prober,
 		notify.NewDispatcher(env, c.Post), tokenReaper{env}, grantReaper{env}, t.Copier,
-		&nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},
+		&nodeReaper{control.NewLoop(env)}, t.raiser,
 		&placement.StuckWatcher{Loop: control.NewLoop(env), Evaluator: t.Evaluator},
 		&rejection.Watcher{Loop: control.NewLoop(env), Judge: t.rejections},
 	)
@@ -273,6 +275,6 @@ func (t *Term) prepareLog(ctx context.Context) error {
 	if !isBelowFloor {
 		return nil
 	}
-	supported, _ := t.config.SupportedLevel(ctx)
+	supported, _ := t.raiser.supported(ctx)
 	return raiseLevel(ctx, t.Env, max(supported, level.Floor))
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -53,7 +52,7 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, 
 		d.commonReasons = []string{"no earlier run of the job had reuse"}
 	default:
 		d.last = earlier[0]
-		planned := facts(job, d.last.Image, partitions, snap.Level() >= level.Defaults)
+		planned := facts(job, d.last.Image, partitions, true)
 		d.outputs = newOutputs(snap, nodes, m)
 		if ids, err := snap.PinnedUpstream(job); job.IsDownstream() && err == nil {
 			d.outputs.upstream = snap.Upstream(ids)

@@ -71,14 +71,6 @@ func (h *Hub) Unsupported(region sheaf.NodeID, r *state.Run) string {
 	return s.unsupported(r)
 }
 
-// IsRegionBelow reports whether a region is connected, and does not support a level.
-func (h *Hub) IsRegionBelow(region string, required uint32) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	s := h.sessions[sheaf.RegionNode(region)]
-	return s != nil && s.level < required
-}
-
 func (s *session) unsupported(r *state.Run) string {
 	if s.region == "" || r == nil {
 		return ""

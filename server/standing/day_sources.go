@@ -105,7 +105,7 @@ func (p *Poller) surveyInputs(ctx context.Context, run *sheaf.Job, marker string
 // values.
 func namesSlice(source string, s *state.Slice) bool {
 	if s.Date != "" {
-		return strings.Contains(digits(source), digits(s.Date[:len(time.DateOnly)]))
+		return strings.Contains(digits(source), digits(s.Date[:min(len(s.Date), len(time.DateOnly))]))
 	}
 	for _, value := range s.Values {
 		if !strings.Contains(source, value) {

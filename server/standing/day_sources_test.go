@@ -21,7 +21,7 @@ func TestNamesSlice(t *testing.T) {
 		{"s3://feeds/oslo/", shop, true},
 		{"s3://feeds/2026-12-02/", shop, false},
 	} {
-		if got := namesSlice(tt.source, state.NewSlice(tt.values)); got != tt.want {
+		if got := namesSlice(tt.source, state.NewSlice(tt.values, sheaf.CurrentDateRule)); got != tt.want {
 			t.Errorf("%s for %v: got %v, want %v", tt.source, tt.values, got, tt.want)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -107,7 +106,7 @@ func (s *Scheduler) start(ctx context.Context, snap *state.Snapshot, x *state.St
 
 // missedSlices returns the slices of the starts that a command skips. A follower gets its slices from the jobs above, and misses none.
 func (s *Scheduler) missedSlices(snap *state.Snapshot, x *state.Standing, c *fsm.StartStanding) (missed []*fsm.MissedSlice) {
-	if snap.Level() < level.Defaults || len(x.Job().Follows()) > 0 {
+	if len(x.Job().Follows()) > 0 {
 		return nil
 	}
 	for _, due := range periodic.Missed(x.Job(), c) {

@@ -213,7 +213,7 @@ func (l *loader) load(kind byte, data []byte) error {
 	case kindSlice:
 		s := new(Slice)
 		err := decodeStrict(data, s)
-		s.complete()
+		s.complete(level.DateRule(l.meta.Level))
 		l.slices = append(l.slices, s)
 		return err
 	case kindStanding:

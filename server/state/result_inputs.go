@@ -166,19 +166,20 @@ func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run, logLeve
 
 // latestDated returns the run with the latest date among newest and the complete ones that were submitted before it.
 func latestDated(newest *Run, earlier memdb.ResultIterator, logLevel uint32) *Run {
-	if p := newest.Job.Params(); logLevel < level.Defaults || p == nil || p.Date() == "" {
+	rule := level.DateRule(logLevel)
+	if p := newest.Job.Params(); logLevel < level.Defaults || p == nil || rule.Date(*p) == "" {
 		return newest
 	}
 	for row := earlier.Next(); row != nil; row = earlier.Next() {
-		if r := row.(*Run); r.CompleteAt(logLevel) && !r.Job.Trial && r.submission().HasLaterDate(newest.submission()) {
+		if r := row.(*Run); r.CompleteAt(logLevel) && !r.Job.Trial && r.submission(rule).HasLaterDate(newest.submission(rule)) {
 			newest = r
 		}
 	}
 	return newest
 }
 
-func (r *Run) submission() sheaf.Submission {
-	return sheaf.Submission{Params: r.Job.Params(), Time: time.UnixMilli(r.SubmittedMs)}
+func (r *Run) submission(rule sheaf.DateRule) sheaf.Submission {
+	return sheaf.Submission{Params: r.Job.Params(), Time: time.UnixMilli(r.SubmittedMs), Rule: rule}
 }
 
 // IsNewestResult reports whether a run is the one that job://NAME reads, and has outputs that are nowhere else.
@@ -206,7 +207,8 @@ func (s *Snapshot) CheckNewestRuns(job *sheaf.Job) error {
 			if r.ID == read.ID {
 				break
 			}
-			if r.Status == sheaf.RunFailed && r.Share == nil && !r.Job.Trial && !read.submission().HasLaterDate(r.submission()) {
+			isBackfill := read.submission(s.DateRule()).HasLaterDate(r.submission(s.DateRule()))
+			if r.Status == sheaf.RunFailed && r.Share == nil && !r.Job.Trial && !isBackfill {
 				return sheaf.Invalid.Errorf("the newest run of job %q, %s, has failed, so this job would read an older result", name, r.ID).
 					WithField(fmt.Sprintf("inputs[%d].source", i)).
 					WithHintf("repair that run, or read the older one by its ID: %s", sheaf.ResultURL(string(read.ID), output))

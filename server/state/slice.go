@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -83,7 +84,7 @@ type Slice struct {
 	Modified   uint64 `json:"modified,omitempty"`
 	ModifiedMs int64  `json:"modifiedMs,omitempty"`
 
-	// These follow from Values.
+	// These follow from Values, and Date also from the level.
 	Key, Date, Names string `json:"-"`
 }
 
@@ -124,15 +125,18 @@ func SliceKey(values sheaf.Params) string {
 	return ShortDigest(values)
 }
 
+// DateRule returns the rule by which slices and results are ordered.
+func (v *view) DateRule() sheaf.DateRule { return level.DateRule(v.Level()) }
+
 // NewSlice returns a slice without a run.
-func NewSlice(values sheaf.Params) *Slice {
+func NewSlice(values sheaf.Params, rule sheaf.DateRule) *Slice {
 	s := &Slice{Values: values}
-	s.complete()
+	s.complete(rule)
 	return s
 }
 
-func (s *Slice) complete() {
-	s.Key, s.Date, s.Names = SliceKey(s.Values), s.Values.Date(), strings.Join(slices.Sorted(maps.Keys(s.Values)), " ")
+func (s *Slice) complete(rule sheaf.DateRule) {
+	s.Key, s.Date, s.Names = SliceKey(s.Values), rule.Date(s.Values), strings.Join(slices.Sorted(maps.Keys(s.Values)), " ")
 }
 
 // Record notes that a run has started or ended, or stands for other results. An older run never replaces a newer one. It changes s,
@@ -203,11 +207,22 @@ func (t *SliceTable) Find(key string) *Slice {
 }
 
 // Edit returns a copy of the slice with some values, or a new one.
-func (t *SliceTable) Edit(values sheaf.Params) *Slice {
+func (t *SliceTable) Edit(values sheaf.Params, rule sheaf.DateRule) *Slice {
 	if s := t.Find(SliceKey(values)); s != nil {
 		return new(*s)
 	}
-	return NewSlice(values)
+	return NewSlice(values, rule)
+}
+
+// Reordered returns the table with the dates and the order of another rule.
+func (t *SliceTable) Reordered(rule sheaf.DateRule) *SliceTable {
+	all := make([]*Slice, len(t.All))
+	for i, s := range t.All {
+		all[i] = new(*s)
+		all[i].complete(rule)
+	}
+	slices.SortFunc(all, CompareSlices)
+	return NewSliceTable(all)
 }
 
 // With returns the table with a new or changed slice.

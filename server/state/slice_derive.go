@@ -57,7 +57,7 @@ func (d *SliceReader) Table(name string) *SliceTable {
 }
 
 func (d *SliceReader) add(job string, single *Slice) {
-	s := d.tables[job].Edit(single.Values)
+	s := d.tables[job].Edit(single.Values, d.view.DateRule())
 	s.Record(single.Last)
 	d.tables[job] = d.tables[job].With(s)
 }
@@ -121,7 +121,7 @@ func (d *SliceReader) derive(r *Run, reads map[string]sheaf.RunID) *Slice {
 	if x == nil || x.Run == "" { // the job was deleted, and its followers may have yet to read this run
 		run.Recorded = r.Created
 	}
-	var values sheaf.Params
+	var values sheaf.Params // chosen by the first rule for dates at every level, so that a run stays in its slice
 	for _, job := range slices.Sorted(maps.Keys(reads)) {
 		above, result := d.findResult(job, reads[job])
 		if run.Origin == nil {
@@ -132,14 +132,14 @@ func (d *SliceReader) derive(r *Run, reads map[string]sheaf.RunID) *Slice {
 				run.Origin[name] = ref
 			}
 		}
-		if x.IsLedBy(job) && (len(values) == 0 || above.Date() > values.Date()) {
+		if x.IsLedBy(job) && (len(values) == 0 || sheaf.FirstDateRule.Date(above) > sheaf.FirstDateRule.Date(values)) {
 			values = above
 		}
 	}
 	if len(values) == 0 || inheritsOther(r.Job, values) {
 		values = d.ownValues(x, r, run.Work)
 	}
-	s := NewSlice(values)
+	s := NewSlice(values, d.view.DateRule())
 	s.Record(run)
 	return s
 }
@@ -162,7 +162,7 @@ func (d *SliceReader) ownValues(x *Standing, r *Run, work string) (values sheaf.
 	if own := r.Job.Params(); own != nil {
 		values = *own
 	}
-	if x == nil || work == "" || x.timeUse == 0 || x.timeUse == timeInTasks && values.Date() != "" {
+	if x == nil || work == "" || x.timeUse == 0 || x.timeUse == timeInTasks && sheaf.FirstDateRule.Date(values) != "" {
 		return values
 	}
 	if latest := d.Table(x.Name).Latest; latest != nil && latest.Last.Work == work {

@@ -11,13 +11,10 @@ type Request struct {
 	Own   []string `json:"own,omitempty"`
 	// System says that the tasks run on the machine that compares their traces, so that the system files which they read count.
 	System bool `json:"system,omitempty"`
-	// Facts is always set. Without it, a client of 0.9.0 writes traces in the weaker format of 0.4.0.
-	Facts bool `json:"facts,omitempty"`
 }
 
 // Encode returns the value for RequestMeta.
 func (r Request) Encode() string {
-	r.Facts = true
 	data, _ := json.Marshal(r) // only strings
 	return string(data)
 }

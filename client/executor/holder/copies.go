@@ -29,7 +29,7 @@ func (h *Holder) Fetch(f *wire.Fetch, dial func(address string) (wire.NodesClien
 		if h.space.IsAwaited() {
 			rejection = "is full"
 		}
-		if rejection != "" && f.GetPull() {
+		if rejection != "" {
 			send(&wire.Fetched{Id: f.GetId(), Refusal: rejection, Error: "it " + rejection})
 			return
 		}

@@ -2927,7 +2927,7 @@ type Fetch struct {
 	MergeAttempt  uint32                 `protobuf:"varint,7,opt,name=merge_attempt,json=mergeAttempt,proto3" json:"merge_attempt,omitempty"` // not 0: copy the merged manifest of this attempt too
 	MergedDigest  []byte                 `protobuf:"bytes,8,opt,name=merged_digest,json=mergedDigest,proto3" json:"merged_digest,omitempty"`  // its sha256
 	Bucket        *Bucket                `protobuf:"bytes,9,opt,name=bucket,proto3" json:"bucket,omitempty"`                                  // of a run with direct uploads
-	Pull          bool                   `protobuf:"varint,10,opt,name=pull,proto3" json:"pull,omitempty"`                                    // both nodes are at level 23: use Nodes.Pull, and keep to the limit of the disk
+	Pull          bool                   `protobuf:"varint,10,opt,name=pull,proto3" json:"pull,omitempty"`                                    // always set: without it, a client of 0.10.0 ignores the limit of its disk
 	IsRepair      bool                   `protobuf:"varint,11,opt,name=is_repair,json=isRepair,proto3" json:"is_repair,omitempty"`            // nothing waits for it, so it leaves more of the disk free
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1,11 +1,9 @@
 package copier
 
 import (
+	"cmp"
 	"fmt"
 
-	"cmp"
-
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -19,8 +17,8 @@ const (
 	maxRanges                            = 512
 	// slots is how many batches a node receives, and sends, concurrently. Repair gets one of them.
 	slots = 2
-	// stallMs is how long a batch may make no progress until another node is tried. A client of 0.9.0 reports none, and gets oldStallMs.
-	stallMs, oldStallMs = 30_000, 600_000
+	// stallMs is how long a batch may make no progress until another node is tried.
+	stallMs = 30_000
 	// probeMs is how long a run waits for another try over a link that is known to fail: until it would report progress.
 	probeMs = 3000
 	// After a failure, the next try follows after a delay that doubles between these.
@@ -204,11 +202,7 @@ func (c *Core) Fetched(snap *state.Snapshot, node sheaf.NodeID, reply *wire.Fetc
 	if b.task.drops {
 		change.Drop = string(b.from)
 	}
-	step := &Step{Run: b.run, Command: change, batch: b}
-	if snap.Level() < level.Copies {
-		step.Command = &fsm.MoveOutputs{Outputs: kept, From: string(b.from), To: string(b.to), MergeAttempt: change.MergeAttempt}
-	}
-	c.steps = append(c.steps, step)
+	c.steps = append(c.steps, &Step{Run: b.run, Command: change, batch: b})
 }
 
 // intersect returns those of the requested executions that a node has listed.
@@ -297,11 +291,7 @@ func (c *Core) failLink(b *batch, text string, isLasting bool, nowMs int64) {
 // expire gives the outputs of stalled batches to others. Their targets keep one slot less until they reply or disconnect.
 func (p *pass) expire() {
 	for _, b := range p.batches {
-		limit := int64(stallMs)
-		if !b.fetch.Pull {
-			limit = oldStallMs
-		}
-		if b.isStalled || p.isBefore(b.movedMs+limit) {
+		if b.isStalled || p.isBefore(b.movedMs+stallMs) {
 			continue
 		}
 		p.trafficOf(b.from).out.add(b.purpose, -1)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -104,7 +103,7 @@ func NewCore(cluster Cluster, graceMs int64, firstID uint64) *Core {
 // RunChanged records that a run has changed, or was deleted.
 func (c *Core) RunChanged(id sheaf.RunID) { c.active[id] = true }
 
-// NodesChanged records that nodes, their conditions or the level of the log may have changed.
+// NodesChanged records that nodes or their conditions may have changed.
 func (c *Core) NodesChanged() { c.nodes.untilMs = 0 }
 
 // Disconnected forgets the requests to a node whose session has ended, since their replies are lost.
@@ -144,7 +143,7 @@ func (c *Core) Finished(snap *state.Snapshot, s *Step, isConfirmed bool, nowMs i
 
 // IsIdle reports whether the region makes no copies and moves nothing, so that only [Core.NodesChanged] matters.
 func (c *Core) IsIdle() bool {
-	return (len(c.nodes.lasting) < 2 || c.nodes.level < level.Copies && !c.nodes.isDraining) && len(c.active)+len(c.runs) == 0
+	return len(c.nodes.lasting) < 2 && len(c.active)+len(c.runs) == 0
 }
 
 func (c *Core) work(id sheaf.RunID) *runWork {

@@ -3,7 +3,6 @@ package copier
 import (
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
@@ -32,7 +31,6 @@ const (
 type node struct {
 	*state.Node
 	role     role
-	canPull  bool // it is at the level of copies
 	isUsable bool
 	obstacle obstacle // why it is not usable; zero while that may pass
 	sinceMs  int64    // since when it is ready and not usable
@@ -45,7 +43,6 @@ type obstacle struct{ code, text string }
 type nodeTable struct {
 	byNumber   map[uint32]*node
 	lasting    []*node // by ID
-	level      uint32
 	isDraining bool
 	untilMs    int64
 }
@@ -53,12 +50,12 @@ type nodeTable struct {
 // refreshNodes updates the table if it is stale. If the role of a holder has changed, any run may need work.
 func (c *Core) refreshNodes(snap *state.Snapshot, nowMs int64) {
 	old := c.nodes
-	if nowMs < old.untilMs && old.level == snap.Level() {
+	if nowMs < old.untilMs {
 		return
 	}
-	t := nodeTable{byNumber: map[uint32]*node{}, level: snap.Level(), untilMs: nowMs + tableMs}
+	t := nodeTable{byNumber: map[uint32]*node{}, untilMs: nowMs + tableMs}
 	for _, n := range slices.Concat(slices.Collect(snap.Nodes()), snap.Regions()) {
-		x := &node{Node: n, role: foreign, canPull: level.ForNode(n.Attributes) >= level.Copies}
+		x := &node{Node: n, role: foreign}
 		t.byNumber[n.Number] = x
 		if n.IsLasting() {
 			c.describe(snap, x, old.byNumber[n.Number], nowMs)
@@ -68,7 +65,7 @@ func (c *Core) refreshNodes(snap *state.Snapshot, nowMs int64) {
 	c.nodes = t
 	c.forgetNodes(snap)
 	isSame := func(a, b *node) bool { return a.Number == b.Number && a.role == b.role }
-	if t.level != old.level || !slices.EqualFunc(t.lasting, old.lasting, isSame) {
+	if !slices.EqualFunc(t.lasting, old.lasting, isSame) {
 		c.backlog.isStale = true
 		for r := range snap.LiveRuns() {
 			c.active[r.ID] = true

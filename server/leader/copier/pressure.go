@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -63,11 +62,11 @@ func (c *Core) DiskPressure(node sheaf.NodeID, report *wire.Crowded, nowMs int64
 func (p *pass) relieveAll() {
 	for _, id := range slices.Sorted(maps.Keys(p.pressure)) {
 		x, known := p.pressure[id], p.snap.Node(id)
-		if known == nil || !p.isBefore(x.untilMs) || p.snap.Level() < level.Copies {
+		if known == nil || !p.isBefore(x.untilMs) {
 			delete(p.pressure, id)
 			continue
 		}
-		if n := p.nodes.byNumber[known.Number]; n != nil && n.canPull && n.Status == sheaf.NodeReady && !p.isBefore(x.nextMs) {
+		if n := p.nodes.byNumber[known.Number]; n != nil && n.Status == sheaf.NodeReady && !p.isBefore(x.nextMs) {
 			p.relieve(n, x)
 			if !x.report.CanWait && p.isRelieving(id) {
 				p.plan.Relieved = append(p.plan.Relieved, id)
@@ -264,10 +263,6 @@ func (p *pass) drop(r *state.Run, n *node, deletes bool, match func(table.Holder
 		if !p.canMove(r, n) {
 			change.Waive = n.Name + " is full"
 		}
-	} else { // a client of 0.9.0 cannot confirm anything
-		maps.DeleteFunc(step.Checks, func(id sheaf.NodeID, _ []*wire.Expected) bool {
-			return !p.nodes.byNumber[p.snap.Node(id).Number].canPull
-		})
 	}
 	p.addStep(step)
 	return true

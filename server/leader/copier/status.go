@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -17,7 +16,7 @@ import (
 
 // MakesCopies reports whether a region has what second copies need.
 func MakesCopies(snap *state.Snapshot) bool {
-	return snap.Level() >= level.Copies && snap.HasTwo(func(n *state.Node) bool { return n.IsLasting() && !snap.IsRemoved(n) })
+	return snap.HasTwo(func(n *state.Node) bool { return n.IsLasting() && !snap.IsRemoved(n) })
 }
 
 // CountSingle returns how many of the outputs that a run needs have one copy, and one of them.

@@ -2,7 +2,6 @@ package copier
 
 import (
 	"cmp"
-
 	"slices"
 
 	"github.com/sheaf-run/agent/server/match"
@@ -29,7 +28,6 @@ const (
 	onOtherHost
 	fitsJob
 	readsObjects
-	canPull
 	hasNotFailed
 	bestRank = 1<<iota - 1
 )
@@ -37,9 +35,6 @@ const (
 // choose finds the target for a task. It waits for a busy node rather than taking a worse one.
 func (p *pass) choose(r *state.Run, t task, why purpose) choice {
 	source := p.nodes.byNumber[t.source]
-	if !source.canPull && source.role != leaving {
-		return choice{obstacle: obstacle{sheaf.CopyOutdated, source.Name + " needs an upgrade"}}
-	}
 	if p.trafficOf(source.ID).out.all >= slots && len(p.links) == 0 {
 		return choice{}
 	}
@@ -89,7 +84,7 @@ func (p *pass) choose(r *state.Run, t task, why purpose) choice {
 
 // rank orders obstacles by how much they tell a user.
 func (o obstacle) rank() int {
-	return slices.Index([]string{sheaf.CopyNoClient, sheaf.CopyOutdated, sheaf.CopyDown, sheaf.CopyUnreachable, sheaf.CopyFull}, o.code)
+	return slices.Index([]string{sheaf.CopyNoClient, sheaf.CopyDown, sheaf.CopyUnreachable, sheaf.CopyFull}, o.code)
 }
 
 // admits reports whether a node may be asked for a batch of a run, and what keeps the run from counting on it.
@@ -99,8 +94,6 @@ func (p *pass) admits(n *node, r *state.Run, source *node, why purpose) (o obsta
 	case !n.isUsable:
 		p.isBefore(p.nodes.untilMs)
 		return n.obstacle, false
-	case !n.canPull && source.role != leaving:
-		return obstacle{sheaf.CopyOutdated, n.Name + " needs an upgrade"}, false
 	case p.role(r, n.Number) == leaving, p.peek(r.ID).steps[n.ID]:
 		return obstacle{sheaf.CopyFull, n.Name + " is full"}, false
 	case p.trafficOf(n.ID).stalled >= slots:
@@ -137,7 +130,7 @@ func (p *pass) rank(n *node, r *state.Run, t task) (rank int) {
 		p.fits.ranks[n] = rank
 	}
 	return rank | bit(inSameDatacenter, n.Datacenter == source.Datacenter) | bit(onOtherHost, n.Host() != staying.Host()) |
-		bit(canPull, n.canPull) | bit(hasNotFailed, p.links[link{source.ID, n.ID}] == nil)
+		bit(hasNotFailed, p.links[link{source.ID, n.ID}] == nil)
 }
 
 // jobFit remembers the bits of ranks that depend on the job of a run.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"iter"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/delivery"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -153,9 +152,6 @@ func (v *visit) copy(holdings iter.Seq[state.Holding]) {
 	for h := range holdings {
 		t, _ := v.taskOf(h.Run, h.Holders())
 		number, digest := h.Content()
-		if v.snap.Level() < level.Copies && h.IsFailure() && hasCheckpoint(v.snap, h) {
-			continue // MoveOutputs moves its logs with that
-		}
 		if !v.add(runTask{h.Run, t}, attempt{h.Partition, number}, digest) {
 			if skipped++; skipped == maxSkipped {
 				v.isUnderWay = true
@@ -164,12 +160,6 @@ func (v *visit) copy(holdings iter.Seq[state.Holding]) {
 			}
 		}
 	}
-}
-
-func hasCheckpoint(snap *state.Snapshot, h state.Holding) bool {
-	number, _ := h.Content()
-	c := snap.Carryover(h.Run.ID, uint32(h.Partition))
-	return c != nil && c.Checkpoint.Attempt == number && c.Checkpoint.Node == h.Holders().Node
 }
 
 // add puts an attempt into a batch if it needs one, and returns false if it has found no slot.
@@ -195,11 +185,8 @@ func (v *visit) add(k runTask, a attempt, digest table.Digest) bool {
 		v.open[k] = b
 		clear(v.choices)
 	}
-	limit := v.trafficOf(b.from).batchSize()
-	if !b.fetch.Pull {
-		limit = maxRanges
-	}
-	if w.busy[a.partition] = b; !b.add(a.partition, a.number, digest, limit) {
+	w.busy[a.partition] = b
+	if !b.add(a.partition, a.number, digest, v.trafficOf(b.from).batchSize()) {
 		delete(v.open, k)
 	}
 	v.noteBatch(b)
@@ -214,7 +201,7 @@ func (v *visit) begin(k runTask, c choice) *batch {
 		run: k.run.ID, task: k.task, purpose: v.purposeOf(k.task), from: source.ID, to: c.target.ID, session: c.target.Session,
 		sessions: source.Session + c.target.Session, startMs: v.nowMs, movedMs: v.nowMs, doubt: c.obstacle,
 		fetch: &wire.Fetch{Id: v.lastID, Outputs: &wire.Executions{Run: string(k.run.ID), Generation: k.run.Generation},
-			Bucket: delivery.Bucket(k.run.Job), Pull: source.canPull && c.target.canPull},
+			Bucket: delivery.Bucket(k.run.Job), Pull: true},
 	}
 	b.fetch.IsRepair = b.purpose == forRepair
 	if f := v.links[link{b.from, b.to}]; f != nil {
@@ -275,7 +262,7 @@ func (v *visit) moveCheckpoints() {
 
 // dropUnmovable drops the copies on a draining node that have another holder and no target.
 func (v *visit) dropUnmovable() {
-	if !v.nodes.isDraining || v.snap.Level() < level.Copies {
+	if !v.nodes.isDraining {
 		return
 	}
 	for _, n := range v.nodes.lasting {

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/leader/broker"
@@ -185,8 +184,7 @@ func (e *Evaluator) askForDisk(snap *state.Snapshot, job *sheaf.Job, x scheduler
 		}
 		for _, id := range reason.Nodes {
 			n := snap.Node(id)
-			if n != nil && n.IsLasting() && level.ForNode(n.Attributes) >= level.Copies &&
-				(best == nil || n.Resources.Disk > best.Resources.Disk) {
+			if n != nil && n.IsLasting() && (best == nil || n.Resources.Disk > best.Resources.Disk) {
 				best = n
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/multiregion"
@@ -32,7 +31,7 @@ func (w *StuckWatcher) Run(ctx context.Context) error {
 		snap, before := w.Snapshot(), since
 		since = map[sheaf.RunID]time.Time{}
 		for r := range snap.LiveRuns() {
-			if len(r.Job.Notify) == 0 || r.WasStuck || r.Share != nil || snap.Level() < level.Defaults {
+			if len(r.Job.Notify) == 0 || r.WasStuck || r.Share != nil {
 				continue
 			}
 			reason := w.Evaluator.stuckReason(snap, r)

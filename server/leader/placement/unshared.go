@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/state"
@@ -32,7 +31,7 @@ func CompareUnshared(ctx context.Context, snap *state.Snapshot, r *state.Run, di
 	}
 	var nodes []*sheaf.Node
 	for n := range snap.Nodes() {
-		if n.Remote == "" && level.ForNode(n.Attributes) >= level.Defaults {
+		if n.Remote == "" {
 			nodes = append(nodes, &n.Node)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server/control"
@@ -258,9 +257,6 @@ func (r *Reaper) releaseExpired(ctx context.Context) (bool, error) {
 // with the number of runs times that of the files.
 func (r *Reaper) expireResults(ctx context.Context, ids []sheaf.RunID) error {
 	before := r.Snapshot()
-	if before.Level() < level.Copies {
-		return nil
-	}
 	readers := before.RunsBeingRead()
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id sheaf.RunID) bool {
 		run := before.Run(id)

@@ -28,7 +28,6 @@ type Ledger struct {
 	home             string // name of the home region
 	node             sheaf.NodeID
 	session          uint64
-	homeLevel        uint32                            // of its log, which must not get fields of a later one
 	unreported       map[sheaf.RunID]map[uint32]uint32 // attempt of the home, by partition
 	shares           map[sheaf.RunID]uint64            // runs that the home has introduced, with their index there
 	rejections       map[sheaf.RunID]string            // runs that this region cannot run, and why
@@ -158,7 +157,6 @@ func (l *Ledger) Open(spec *wire.RunSpec, s *fsm.Share) *fsm.Command {
 // Opened records the reply to Open. If it was rejected, Rejections reports the reason to the home.
 func (l *Ledger) Opened(spec *wire.RunSpec, s *fsm.Share, err error) {
 	run := sheaf.RunID(spec.Run)
-	l.homeLevel = spec.Level
 	if err != nil {
 		l.rejections[run], l.unsentRejections[run] = err.Error(), true
 		return
@@ -296,7 +294,7 @@ func (l *Ledger) Warnings(snap *state.Snapshot, run sheaf.RunID) (reports []*wir
 	if r == nil {
 		return nil
 	}
-	if required, _ := level.ForJob(r.Job); r.Image != "" && !l.images[run] && required >= level.Defaults { // so the home knows this report
+	if r.Image != "" && !l.images[run] {
 		l.images[run], reports = true, append(reports, &wire.PrepareResult{Run: string(run), Digest: r.Image})
 	}
 	all := r.Manifest.Warnings
@@ -334,9 +332,8 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 		if awaitsCopies && row.State == sheaf.PartitionSucceeded && protection.IsExposed(row.Holders()) {
 			continue // the home counts what a region reports as protected
 		}
-		if appendResult(res, r, i, row); l.homeLevel >= level.Samples {
-			res.Content = append(res.Content, row.Content)
-		}
+		appendResult(res, r, i, row)
+		res.Content = append(res.Content, row.Content)
 		delete(unreported, i)
 		if len(res.Partition) == MaxResults {
 			break

@@ -26,7 +26,7 @@ func (e Env) Backfill(x *state.Standing, req sheaf.BackfillRequest) (sheaf.Backf
 				return plan, err
 			}
 		}
-		plan.Slices = append(plan.Slices, b.planSlice(n, state.NewSlice(values)))
+		plan.Slices = append(plan.Slices, b.planSlice(n, state.NewSlice(values, b.DateRule())))
 	}
 	return plan, nil
 }
@@ -232,7 +232,7 @@ func (b *backfill) repairAbove(r *row, needsRun, isSuspect bool) bool {
 		case src.isLookup && len(up.calendars()) > 0:
 			isFinished = b.giveUp("job %q has no result to look up", up.name)
 		default:
-			isFinished = b.repair(up, state.NewSlice(src.shared), d) && isFinished
+			isFinished = b.repair(up, state.NewSlice(src.shared, b.DateRule()), d) && isFinished
 		}
 	}
 	for _, x := range b.reads(r.node, r.want) {

@@ -41,7 +41,7 @@ func (n *node) source(up *node, own *state.Slice) source {
 		}
 	}
 	sharesNothing := len(s.shared) == 0
-	sharesNoDate := own.IsDated() && s.shared.Date() == "" // but perhaps a customer
+	sharesNoDate := own.IsDated() && n.dates.Date(s.shared) == "" // but perhaps a customer
 	s.isLookup = s.isLookup || sharesNothing || sharesNoDate && up.isDated()
 	if s.isLookup {
 		s.Slice = up.newestResult(own.Date, s.shared)
@@ -77,7 +77,7 @@ func hasValues(s *state.Slice, values sheaf.Params) bool {
 
 // find returns the slice with exactly these values, or else the newest that has them, or nil.
 func (n *node) find(values sheaf.Params) *state.Slice {
-	probe := state.NewSlice(values)
+	probe := state.NewSlice(values, n.dates)
 	if s := n.table.Find(probe.Key); s != nil || slices.Equal(n.table.Names, []string{probe.Names}) {
 		return s
 	}
@@ -140,7 +140,7 @@ func (e Env) ScheduledDates(x *state.Standing, days int) []string {
 	n := e.newGraph(x.Namespace).node(x.Name)
 	newest := n.newest()
 	for name, calendar := range n.calendars() {
-		if value := newest.Values[name]; value == newest.Date {
+		if value := newest.Values[name]; value == newest.Date && sheaf.IsDate(value) {
 			return calendar.Dates(value, days)
 		}
 	}

@@ -42,7 +42,7 @@ func (r *row) repetition(hasSameData bool) Start {
 // Repeat returns the start of the slice with some values.
 func (e Env) Repeat(x *state.Standing, values sheaf.Params) (Start, error) {
 	p := e.newPlanner(x)
-	r, wait := p.row(p.job, state.NewSlice(values), p.offerInStep), Wait{}
+	r, wait := p.row(p.job, state.NewSlice(values, p.DateRule()), p.offerInStep), Wait{}
 	s := r.repetition(true)
 	switch {
 	case p.job.has(r.Key) || len(values) == 0:
@@ -159,7 +159,7 @@ func (p *planner) readsBeforeDeleted(r *row, reads []read) []read {
 
 // IsSuperseded reports whether a job has published a later date than that of some values to an address, or is doing so.
 func (e Env) IsSuperseded(x *state.Standing, values sheaf.Params, address string) bool {
-	date, digest := values.Date(), state.ShortDigest(address)
+	date, digest := e.Snapshot.DateRule().Date(values), state.ShortDigest(address)
 	return date != "" && slices.ContainsFunc(e.newPlanner(x).job.table.All, func(s *state.Slice) bool {
 		return s.Date > date && (s.Good.Address == digest || !s.Last.HasEnded() && s.Last.Address == digest)
 	})

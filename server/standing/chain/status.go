@@ -38,7 +38,7 @@ func (e Env) Slice(x *state.Standing, values sheaf.Params) (_ sheaf.Slice, err e
 			return sheaf.Slice{}, err
 		}
 	}
-	return p.describe(p.row(p.job, state.NewSlice(values), p.offerInStep)), nil
+	return p.describe(p.row(p.job, state.NewSlice(values, p.DateRule()), p.offerInStep)), nil
 }
 
 // describe returns the state of a slice of any standing job.

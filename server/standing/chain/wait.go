@@ -58,7 +58,7 @@ func (p *planner) explain(r *row, w *Wait) {
 // explainJob blocks a slice if a job above it makes no progress for it.
 func (p *planner) explainJob(r *row, up *node, w *Wait) {
 	src := r.node.source(up, r.Slice)
-	s := cmp.Or(src.Slice, state.NewSlice(src.shared))
+	s := cmp.Or(src.Slice, state.NewSlice(src.shared, p.DateRule()))
 	if src.isLookup && !src.exists() {
 		s = up.newest()
 	}

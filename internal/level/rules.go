@@ -9,3 +9,11 @@ func DeviceRule(log uint32, client int) sheaf.DeviceRule {
 	}
 	return sheaf.CurrentDeviceRule
 }
+
+// DateRule returns the rule that orders slices and results, by the level of the cluster's log.
+func DateRule(log uint32) sheaf.DateRule {
+	if log < Months {
+		return sheaf.FirstDateRule
+	}
+	return sheaf.CurrentDateRule
+}
