@@ -67,16 +67,16 @@ var fieldDecisions = map[string]decision{
 	"Reuse":         {level.First, inScope, verbatim, notInPoolKey, homeOnly, printed},
 	"Isolation":     {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Backups":       {level.First, placement, verbatim, notInPoolKey, copied, printed},
-	"Copies":        {level.First, afterRun, verbatim, notInPoolKey, copied, printed}, // below level.Copies every job has one copy
+	"Copies":        {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 	"Meta":          {level.First, afterRun, filledIn, notInPoolKey, copied, printed},
 	"Compat":        {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"After":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
-	"Templated":     {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},        // derived by the parser
-	"ScheduledAt":   {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},        // set by a start
-	"Administrator": {level.Defaults, placement, verbatim, notInPoolKey, homeOnly, notPrinted}, // set by the servers
-	"Conda":         {level.First, viaTask, verbatim, notInPoolKey, copied, printed},           // never reaches the log
+	"Templated":     {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},     // derived by the parser
+	"ScheduledAt":   {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},     // set by a start
+	"Administrator": {level.First, placement, verbatim, notInPoolKey, homeOnly, notPrinted}, // set by the servers
+	"Conda":         {level.First, viaTask, verbatim, notInPoolKey, copied, printed},        // never reaches the log
 	"Python":        {level.First, viaTask, verbatim, notInPoolKey, copied, printed},
-	"Trial":         {level.Samples, afterRun, verbatim, notInPoolKey, copied, notPrinted}, // set by -limit
+	"Trial":         {level.First, afterRun, verbatim, notInPoolKey, copied, notPrinted}, // set by -limit
 	"Keep":          {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
 	"Inputs.Name":         {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
@@ -87,10 +87,10 @@ var fieldDecisions = map[string]decision{
 	"Inputs.Latest":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Inputs.AllowMissing": {level.First, inShards, verbatim, notInPoolKey, copied, printed},    // only with Latest
 	"Inputs.Result":       {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // likewise
-	"Inputs.NotLatest":    {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
-	"Inputs.AllowEmpty":   {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
-	"Inputs.ByContent":    {level.Defaults, inShards, verbatim, notInPoolKey, copied, notPrinted}, // filled in at submission
-	"Inputs.Files":        {level.Samples, inShards, verbatim, notInPoolKey, copied, printed},
+	"Inputs.NotLatest":    {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Inputs.AllowEmpty":   {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Inputs.ByContent":    {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // filled in at submission
+	"Inputs.Files":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Inputs.Region":       {level.First, placement, verbatim, notInPoolKey, filtered, printed},
 
 	"Split.BasePath":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
@@ -110,19 +110,19 @@ var fieldDecisions = map[string]decision{
 	"Split.Combine.Over.Match": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Combine.Over.Key":   {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Combine.Over.Outer": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.SkipDotfiles":       {level.Defaults, inShards, verbatim, notInPoolKey, copied, notPrinted}, // filled in at submission
+	"Split.SkipDotfiles":       {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // filled in at submission
 	"Split.SkipHidden":         {level.First, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.TakesHidden":        {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.NoHeader":           {level.Defaults, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.TakesHidden":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.NoHeader":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Each":               {level.First, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.From.Inputs":        {level.Samples, inShards, verbatim, notInPoolKey, copied, printed},
-	"Split.From.Columns":       {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted}, // from the jobs upstream
-	"Split.From.Used":          {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
-	"Split.From.Filtered":      {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
-	"Split.Sheet.Path":         {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted}, // printed with its input
-	"Split.Sheet.Columns":      {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
-	"Split.Sheet.Source":       {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
-	"Split.Limit":              {level.Samples, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.From.Inputs":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.From.Columns":       {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // from the jobs upstream
+	"Split.From.Used":          {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.From.Filtered":      {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.Sheet.Path":         {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // printed with its input
+	"Split.Sheet.Columns":      {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.Sheet.Source":       {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.Limit":              {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted},
 	"Split.Listed.Paths":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Size":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Identity":    {level.First, inShards, verbatim, notInPoolKey, copied, printed},
@@ -140,7 +140,7 @@ var fieldDecisions = map[string]decision{
 	"Split.Separator":          {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Quotes":             {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 
-	"Parallelism.Shared":      {level.Samples, placement, verbatim, notInPoolKey, homeOnly, notPrinted}, // set by -j
+	"Parallelism.Shared":      {level.First, placement, verbatim, notInPoolKey, homeOnly, notPrinted}, // set by -j
 	"Parallelism.Constant":    {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Parallelism.Coefficient": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 
@@ -159,8 +159,8 @@ var fieldDecisions = map[string]decision{
 	"Task.Files.SHA256":             {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Files.Modified":           {level.First, uncompared, verbatim, inPoolKey, copied, printed},
 	"Task.AwaitBackground":          {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
-	"Task.KillsBackground":          {level.Defaults, uncompared, verbatim, inPoolKey, copied, printed},
-	"Task.AwaitBriefly":             {level.Defaults, uncompared, verbatim, inPoolKey, copied, notPrinted}, // filled in at submission
+	"Task.KillsBackground":          {level.First, uncompared, verbatim, inPoolKey, copied, printed},
+	"Task.AwaitBriefly":             {level.First, uncompared, verbatim, inPoolKey, copied, notPrinted}, // filled in at submission
 	"Task.Trace":                    {level.First, uncompared, verbatim, inPoolKey, copied, printed},
 	"Task.Timeout":                  {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillSignal":               {level.First, placement, verbatim, inPoolKey, copied, printed},
@@ -202,10 +202,10 @@ var fieldDecisions = map[string]decision{
 	"Outputs.Path":         {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Outputs.Merge":        {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 	"Outputs.OnConflict":   {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
-	"Outputs.NoHeader":     {level.Defaults, afterRun, verbatim, notInPoolKey, copied, printed},
-	"Outputs.AllowEmpty":   {level.Samples, afterRun, verbatim, notInPoolKey, copied, printed},
-	"Outputs.NeedsFiles":   {level.Samples, afterRun, verbatim, notInPoolKey, copied, printed},
-	"Outputs.Intermediate": {level.Samples, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.NoHeader":     {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.AllowEmpty":   {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.NeedsFiles":   {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Intermediate": {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 	"Outputs.Header":       {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
 
 	"Retry.Attempts":  {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},

@@ -10,16 +10,10 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/newlevel"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// aboveFloor gives a job a feature that the last release does not have.
-func aboveFloor(j *sheaf.Job) {
-	j.Count = 0
-	j.Inputs = []sheaf.Input{{Name: "in", Source: "file:///data", Mount: "/inputs/in"}}
-	j.Split = &sheaf.Split{Glob: "*", BatchSize: 1, SkipDotfiles: true}
-}
 
 // TestClientBelowFloor: the rejection has a code after which clients retry, and leaves no node behind.
 func TestClientBelowFloor(t *testing.T) {
@@ -49,7 +43,7 @@ func TestClientAtFloor(t *testing.T) {
 	f := newFakeClient(t, h, "a", succeed)
 	f.level = level.Floor
 	f.connect(nil)
-	h.submit(t, "new", job(aboveFloor))
+	h.submit(t, "new", job(newlevel.Use))
 	h.submit(t, "plain", job(count(10)))
 	h.awaitStatus(t, "plain", sheaf.RunSucceeded)
 	await(t, "the run waits for a newer client", func() bool {
@@ -61,12 +55,34 @@ func TestClientAtFloor(t *testing.T) {
 	}
 }
 
+// TestLevelWaitsForClients: the level rose with the last server, so that new jobs waited for the first upgraded client.
+func TestLevelWaitsForClients(t *testing.T) {
+	dir := tempDir(t)
+	h := startHost(t, dir, "", func(c *server.Config) { c.MaxLevel = new(level.Floor) })
+	old := newFakeClient(t, h, "old", succeed)
+	old.level = level.Floor
+	old.connect(nil)
+	h.stop()
+
+	h = startHost(t, dir, h.address)
+	old.connect(nil)
+	h.submit(t, "plain", job(count(3)))
+	h.awaitStatus(t, "plain", sheaf.RunSucceeded)
+	_, err := h.Submit(t.Context(), "new", job(newlevel.Use))
+	if l := h.Levels(); l.Level != level.Floor || len(l.Clients) != 1 || err == nil || !strings.Contains(err.Error(), "by client old") {
+		t.Fatalf("got %+v and %v, want the floor, held back by the client", l, err)
+	}
+	old.level = level.Newest
+	old.connect(nil)
+	await(t, "the newest level", func() bool { return h.Snapshot().Level() == level.Newest })
+}
+
 // TestJobNeedsTheLevel: what the last release cannot read is rejected before it is logged, with the servers that hold the level back.
 func TestJobNeedsTheLevel(t *testing.T) {
 	h := startHost(t, "", "", func(c *server.Config) { c.MaxLevel = new(level.Floor) })
 	before := h.Snapshot().Index()
-	_, err := h.Submit(t.Context(), "r", job(aboveFloor))
-	want := fmt.Sprintf("need level %d of the log, and it is at level %d, held back by ", level.Defaults, level.Floor)
+	_, err := h.Submit(t.Context(), "r", job(newlevel.Use))
+	want := fmt.Sprintf("need level %d of the log, and it is at level %d, held back by ", level.Newest, level.Floor)
 	if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want Conflict with %q", err, want)
 	}

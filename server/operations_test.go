@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/newlevel"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -383,12 +384,10 @@ func TestShareNeedsAHigherLevel(t *testing.T) {
 	us.start(eu)
 	await(t, "us takes part", func() bool { return eu.Snapshot().Node(sheaf.RegionNode("us")) != nil })
 	us.client("a")
-	eu.submit(t, "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 0}), aboveFloor, func(j *sheaf.Job) {
-		j.Inputs[0].Region = "us"
-	}))
+	eu.submit(t, "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 1}), newlevel.Use))
 	await(t, "the run says which level it waits for", func() bool {
 		e, err := eu.Explain("r", -1)
-		return err == nil && strings.Contains(fmt.Sprint(e.Summary), fmt.Sprint("globs that skip hidden files need level ", level.Defaults))
+		return err == nil && strings.Contains(fmt.Sprint(e.Summary), fmt.Sprint(newlevel.Feature+" need level ", level.Newest))
 	})
 	eu.submit(t, "other", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 2})))
 	eu.awaitStatus(t, "other", sheaf.RunSucceeded)

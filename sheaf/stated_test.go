@@ -18,13 +18,13 @@ func TestStatedZerosSurviveJSON(t *testing.T) {
 		*job.StatedZeros()[i] = true
 		jobs = append(jobs, job)
 	}
-	for i, job := range jobs {
+	for _, job := range jobs {
 		var got Job
 		data, err := json.Marshal(job)
 		if err == nil {
 			err = json.Unmarshal(data, &got)
 		}
-		if err != nil || !reflect.DeepEqual(&got, job) || got.HasStatedZeros() != (i >= 2) {
+		if err != nil || !reflect.DeepEqual(&got, job) {
 			t.Errorf("%s: got %+v, %v, want %+v", data, got, err, job)
 		}
 	}

@@ -7,9 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/internal/acl"
-	"github.com/sheaf-run/agent/internal/level"
 )
 
 // storedJob submits a job on hold, and returns the description of its run.
@@ -23,23 +21,18 @@ func (s *testAgent) storedJob(id, job, secret string) string {
 	return body
 }
 
-// TestSubmissionDefaults: the new defaults are filled in from their level on, unless the job states otherwise.
+// TestSubmissionDefaults: the new defaults are filled in, unless the job states otherwise.
 func TestSubmissionDefaults(t *testing.T) {
 	const job = `{"name":"j","inputs":[{"name":"in","source":"file:///data","mount":"/in"}],"split":{"glob":"/in/*.txt"%s},
 		"task":{"name":"t","driver":"exec","config":{"command":"true"}%s}}`
 	plain, stated := fmt.Sprintf(job, "", ""), fmt.Sprintf(job, `,"skip_hidden":false`, `,"await_background":false`)
-	newest, limited := startAgent(t), startAgent(t, func(c *agent.Config) { c.Server.MaxLevel = new(level.Defaults - 1) })
-	for _, c := range []struct {
-		id, job, want string
-		agent         *testAgent
-	}{
-		{"plain", plain, "skip_dotfiles await_briefly", newest},
-		{"stated", stated, "skip_hidden await_background", newest},
-		{"plain-below", plain, "", limited},
-		{"stated-below", stated, "", limited},
+	s := startAgent(t)
+	for _, c := range []struct{ id, job, want string }{
+		{"plain", plain, "skip_dotfiles await_briefly"},
+		{"stated", stated, "skip_hidden await_background"},
 	} {
-		c.agent.storedJob(c.id, c.job, "")
-		stored := c.agent.storedJob(c.id, c.job, "") // a repeated request yields the same run
+		s.storedJob(c.id, c.job, "")
+		stored := s.storedJob(c.id, c.job, "") // a repeated request yields the same run
 		var got []string
 		for _, field := range []string{"skip_dotfiles", "await_briefly", "skip_hidden", "await_background", "administrator"} {
 			if strings.Contains(stored, `"`+field+`":`) {

@@ -2,7 +2,23 @@ package level
 
 import "github.com/sheaf-run/agent/sheaf"
 
-// ForJob returns the level above the [Floor] that a job requires, and the feature that requires it: agents below that level would ignore
-// the feature. It returns [First] for a job that all agents can run. Only a feature that the job states may count, never a default,
-// because pools, regions and returning clients may still be at the floor.
-func ForJob(*sheaf.Job) (required int, feature string) { return First, "" }
+// JobFeature is something in a job that agents below a level would ignore.
+type JobFeature struct {
+	Level  int
+	Name   string // in the plural, for messages
+	IsUsed func(*sheaf.Job) bool
+}
+
+// JobFeatures are those above the [Floor], the highest level first. A default must not be one, because pools, regions and returning
+// clients may still be at the floor.
+var JobFeatures []JobFeature
+
+// ForJob returns the level that a job requires, and the feature that requires it. It returns [First] for a job that all agents can run.
+func ForJob(j *sheaf.Job) (required int, feature string) {
+	for _, f := range JobFeatures {
+		if f.IsUsed(j) {
+			return f.Level, f.Name
+		}
+	}
+	return First, ""
+}

@@ -40,6 +40,10 @@ func (d *deriver) command(a fsm.AppliedEntry) {
 		for _, e := range a.Reply.Ended {
 			d.executions("PartitionsReleased", e, sheaf.NodeID(c.NodePrepareFailed.Node), c.NodePrepareFailed.Error)
 		}
+	case *fsm.Command_MoveOutputs:
+		if a.Reply.Moved > 0 && len(c.MoveOutputs.Outputs.GetFirst()) > 0 {
+			d.executions("OutputsMoved", c.MoveOutputs.Outputs, sheaf.NodeID(c.MoveOutputs.To), "from node "+c.MoveOutputs.From)
+		}
 	case *fsm.Command_ChangeCopies: // a second copy alone is no news
 		if x := c.ChangeCopies; a.Reply.Moved > 0 && x.Add != "" && x.Drop != "" && len(x.Outputs.GetFirst()) > 0 {
 			d.executions("OutputsMoved", x.Outputs, sheaf.NodeID(x.Add), "from node "+x.Drop)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/testkit/newlevel"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -43,10 +44,9 @@ func TestKindsAreComplete(t *testing.T) {
 // TestRequiredLevel: each command that carries a job requires the level of that job.
 func TestRequiredLevel(t *testing.T) {
 	for job, want := range map[string]uint32{
-		`{"split":{"glob":"*.txt"}}`:                      level.First,
-		`{"split":{"glob":"*.txt","skip_dotfiles":true}}`: level.Defaults,
-		`{"split":{"glob":"{1..3}.txt"}}`:                 level.Defaults,
-		`{"split":`:                                       level.First, // Apply reports the error
+		`{"split":{"glob":"*.txt"}}`: level.First,
+		`{` + newlevel.JSON + `}`:    level.Newest,
+		`{"split":`:                  level.First, // Apply reports the error
 	} {
 		encoded := []byte(job)
 		for _, body := range []Body{&RegisterJob{JobJson: encoded}, &WriteStanding{JobJson: encoded}, &StartStanding{JobJson: encoded}} {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestTermRaisesLogToFloor: the log reaches the floor even if a silent server has reported no level.
@@ -19,6 +21,29 @@ func TestTermRaisesLogToFloor(t *testing.T) {
 		if snap := term.Snapshot(); err != nil || snap.Level() != want || snap.Cluster().ID != "c" {
 			t.Errorf("servers of level %d: got level %d of cluster %q, %v, want level %d of c",
 				supported, snap.Level(), snap.Cluster().ID, err, want)
+		}
+	}
+}
+
+// TestOnlyReadyLastingClientsHoldTheLevel: none of them delays the rise to the floor.
+func TestOnlyReadyLastingClientsHoldTheLevel(t *testing.T) {
+	for name, c := range map[string]struct {
+		node state.Node
+		want uint32
+	}{
+		"ready":     {state.Node{Node: sheaf.Node{Status: sheaf.NodeReady}}, level.Floor},
+		"down":      {state.Node{Node: sheaf.Node{Status: sheaf.NodeDown}}, level.Newest},
+		"transient": {state.Node{Node: sheaf.Node{Status: sheaf.NodeReady, Transient: new(sheaf.NodeTransient)}}, level.Newest},
+	} {
+		term := newMemoryTerm()
+		term.config.NewClusterID = func() string { return "c" }
+		term.config.SupportedLevel = func(context.Context) (uint32, <-chan struct{}) { return level.Newest, nil }
+		txn := term.config.Store.Begin(0, 0)
+		c.node.ID, c.node.Number = "old", 1
+		txn.PutNode(&c.node)
+		txn.Commit()
+		if err := term.prepareLog(t.Context()); err != nil || term.Snapshot().Level() != c.want {
+			t.Errorf("%s: got level %d, %v, want %d", name, term.Snapshot().Level(), err, c.want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/testkit/newlevel"
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -107,7 +108,7 @@ func TestFollowUpAfterCancel(t *testing.T) {
 }
 
 // newestJob requires a level above the floor.
-var newestJob = &fsm.RegisterJob{Run: "r", JobJson: []byte(`{"name":"j","split":{"skip_dotfiles":true},"retry":{"attempts":1}}`)}
+var newestJob = &fsm.RegisterJob{Run: "r", JobJson: []byte(`{"name":"j",` + newlevel.JSON + `,"retry":{"attempts":1}}`)}
 
 // TestLevelIsCheckedBeforeLogging guards against entries at which older servers would halt.
 func TestLevelIsCheckedBeforeLogging(t *testing.T) {

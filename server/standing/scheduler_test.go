@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestMissedSlices: the skipped starts of a job are missed slices only if its runs have dates, and the log can record them.
+// TestMissedSlices: the skipped starts of a job are missed slices only if its runs have dates.
 func TestMissedSlices(t *testing.T) {
 	due := time.Date(1999, 11, 2, 0, 0, 0, 0, time.UTC)
 	day := []sheaf.JobParameter{{Name: "day", Default: new("${schedule.date}")}}
@@ -24,7 +24,6 @@ func TestMissedSlices(t *testing.T) {
 		want       string
 	}{
 		{"dated", level.Defaults, day, `[{"day":"1999-11-02"} {"day":"1999-11-03"}]`},
-		{"below the level", level.Floor, day, "[]"},
 		{"no dates", level.Defaults, nil, "[]"},
 	} {
 		m := fsm.New(state.New(new(state.MemoryChunks)))

@@ -12,14 +12,17 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// snapshotWithRuns has the runs r0, r1, … of the job up, all submitted on the 10th of a month. Each is STATUS or STATUS:DAY.
+// snapshotWithRuns has the runs r0, r1, … of the job up, all submitted on the 10th of a month. Each is STATUS, STATUS:DAY or STATUS:VALUE.
 func snapshotWithRuns(logLevel uint32, runs string) *Snapshot {
 	s, submitted := New(&MemoryChunks{}), time.Date(1999, 11, 10, 0, 0, 0, 0, time.UTC).UnixMilli()
 	for i, run := range strings.Fields(runs) {
 		status, day, isDated := strings.Cut(run, ":")
 		job := &sheaf.Job{Name: "up", Namespace: "default", Outputs: []sheaf.Output{{Name: "o", Path: "/o"}}}
 		if isDated {
-			job.Parameters = []sheaf.JobParameter{{Name: "day", Value: new("1999-11-" + day)}}
+			if len(day) == 2 {
+				day = "1999-11-" + day
+			}
+			job.Parameters = []sheaf.JobParameter{{Name: "day", Value: &day}}
 		}
 		txn := s.Begin(uint64(i+1), submitted)
 		txn.SetLevel(logLevel)
@@ -42,7 +45,14 @@ func TestNewestResult(t *testing.T) {
 		want       sheaf.RunID
 	}{
 		{"backfill", "succeeded:09 succeeded:02", level.Defaults, "r0"},
-		{"backfill below the level", "succeeded:09 succeeded:02", level.Floor, "r1"},
+		{"backfill below the level", "succeeded:09 succeeded:02", level.Shares, "r1"},
+		{"month", "succeeded:1999-11 succeeded:1999-10", level.Months, "r0"},
+		{"day without dashes", "succeeded:19991109 succeeded:19991102", level.Months, "r0"},
+		{"both forms of days", "succeeded:09 succeeded:19991102", level.Months, "r0"},
+		{"month below the level", "succeeded:1999-11 succeeded:1999-10", level.Samples, "r1"},
+		{"month in the future", "succeeded:1999-12 succeeded:1999-11", level.Months, "r1"},
+		{"numbers that are no days", "succeeded:19991090 succeeded:19991080", level.Months, "r1"},
+		{"numbers of another century", "succeeded:10001109 succeeded:10001102", level.Months, "r1"},
 		{"next day", "succeeded:08 succeeded:09", level.Defaults, "r1"},
 		{"same day again", "succeeded:09 succeeded:09", level.Defaults, "r1"},
 		{"date in the future", "succeeded:29 succeeded:09", level.Defaults, "r1"},

@@ -29,7 +29,7 @@ func (h *shedHub) Shed(node sheaf.NodeID, m *wire.Shed) {
 func TestExpiredProducerLosesItsManifest(t *testing.T) {
 	policy := Policy{MaxRuns: 1, MaxAge: time.Hour}
 	h, hub := newHarness(policy), new(shedHub)
-	h.mustPropose(t, &fsm.RaiseLevel{Level: level.Copies - 1})
+	h.mustPropose(t, &fsm.RaiseLevel{Level: level.Floor})
 	for _, id := range []string{"a", "b"} {
 		h.mustPropose(t, &fsm.RegisterNode{BootId: "x", NodeJson: fmt.Appendf(nil, `{"id":%q}`, id)})
 	}
@@ -58,10 +58,6 @@ func TestExpiredProducerLosesItsManifest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if reap(); !h.Snapshot().Run("old").Result.Sealed || len(hub.sheds) > 0 {
-		t.Fatalf("below the level: got %v, want the manifest kept", hub.sheds)
-	}
-	h.mustPropose(t, &fsm.RaiseLevel{Level: level.Copies})
 	reap()
 	reap()
 
