@@ -73,8 +73,8 @@ func (d *decoder) parse(name string, src []byte) (*hclsyntax.Body, hcl.Diagnosti
 	text, encoded := encodeSource(name, src)
 	d.sources[name], d.encodedSources[name] = text, encoded
 	file, diags := hclsyntax.ParseConfig(text, name, hcl.InitialPos)
-	if length := findShellLength(text, name, diags); length != nil {
-		return nil, hcl.Diagnostics{length}
+	if expansion := findShellExpansion(text, name, diags); expansion != nil {
+		return nil, hcl.Diagnostics{expansion}
 	}
 	body, ok := file.Body.(*hclsyntax.Body)
 	if !ok || body == nil {

@@ -1,14 +1,15 @@
 package jobspec
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
 // onePerLineHint is the hint for two arguments on one line.
@@ -66,21 +67,36 @@ func (d *decoder) reportHCL(path string, diags hcl.Diagnostics) {
 	}
 }
 
-// findShellLength returns the error about a ${#name} that precedes the errors of the parser, or nil. HCL takes it for the beginning of a
-// comment, and fails only on a later line.
-func findShellLength(src []byte, name string, diags hcl.Diagnostics) *hcl.Diagnostic {
-	if !diags.HasErrors() || diags[0].Subject == nil || !bytes.Contains(src, []byte("${#")) {
+// shellArgument matches a positional parameter of a shell, which is also a number of HCL.
+var shellArgument = lazy.Regexp(`\$\{(0|[1-9]\d?)\}`)
+
+// findShellExpansion returns the error about an expansion of a shell that HCL misreads, or nil. ${1} would become "1". Others cause the
+// errors of the parser, which may be on a later line: ${#name} begins a comment.
+func findShellExpansion(src []byte, name string, diags hcl.Diagnostics) *hcl.Diagnostic {
+	hasFailed := diags.HasErrors() && diags[0].Subject != nil
+	if !hasFailed && !shellArgument.Match(src) {
 		return nil
 	}
 	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos)
-	for _, token := range tokens {
-		if token.Range.Start.Byte > diags[0].Subject.End.Byte {
+	for i, token := range tokens {
+		if hasFailed && token.Range.Start.Byte > diags[0].Subject.End.Byte {
 			break
 		}
-		if token.Type == hclsyntax.TokenTemplateInterp && bytes.HasPrefix(src[token.Range.End.Byte:], []byte("#")) {
-			return &hcl.Diagnostic{Severity: hcl.DiagError, Subject: &token.Range, Summary: "${# begins a comment of HCL here",
-				Detail: "for a shell's own, write $${#name}"}
+		if token.Type != hclsyntax.TokenTemplateInterp {
+			continue
 		}
+		text, summary := shellscript.ExpansionAt(src[token.Range.Start.Byte:]), "%s is no expression of HCL"
+		if text == "" {
+			continue
+		}
+		isAlone := tokens[i-1].Type == hclsyntax.TokenOQuote && i+3 < len(tokens) && tokens[i+3].Type == hclsyntax.TokenCQuote // no script
+		if shellArgument.FindString(text) == text && !isAlone {
+			summary = "HCL would take %s for a number"
+		} else if _, errs := hclsyntax.ParseTemplate([]byte(text), name, hcl.InitialPos); !hasFailed || !errs.HasErrors() {
+			continue
+		}
+		return &hcl.Diagnostic{Severity: hcl.DiagError, Subject: &token.Range, Summary: fmt.Sprintf("in a string, "+summary, quoted(text)),
+			Detail: "for a shell's own, write " + escapeControl(strings.ReplaceAll(text, "${", "$${"))}
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -215,12 +216,24 @@ func TestPipelineOnWindows(t *testing.T) {
 	}
 }
 
-// TestLengthOfShellVariable: HCL took it for a comment, and blamed a later line.
-func TestLengthOfShellVariable(t *testing.T) {
-	for _, shell := range []string{`"echo ${#x}"`, "<<END\necho ${#x}\necho more\nEND"} {
+// TestExpansionsOfShell: HCL took ${1} for a number, and ${#x} for a comment, after which it blamed a later line.
+func TestExpansionsOfShell(t *testing.T) {
+	eval := func(shell string) error {
 		_, _, err := Eval(Source{Name: "job.hcl", Data: []byte("job \"j\" {\n  shell = " + shell + "\n}\n")}, Options{Drivers: drivers})
-		if err == nil || !strings.Contains(err.Error(), "${# begins a comment") {
-			t.Errorf("%s: got %v, want an error about ${#", shell, err)
+		return err
+	}
+	for _, text := range []string{"${1}", "${10}", "${1:-a}", "${1%.txt}", "${#x}", "${x}", "${x:-y}", "${x##*/}", "${x%.*}", "${x:0:3}",
+		"${x^^}", "${x[@]}", "${@}", "${!x}", "${x/a/b}", "${x:-${y}}", "${item}", "${var}", "${?}"} {
+		for _, form := range []string{`"echo %s"`, "<<END\necho %s\necho more\nEND"} {
+			if err := eval(fmt.Sprintf(form, text)); err == nil || !strings.Contains(err.Error(), "$${") {
+				t.Errorf("%s in %s: got %v, want the advice to write $${", text, form, err)
+			}
+			if err := eval(fmt.Sprintf(form, strings.ReplaceAll(text, "${", "$${"))); err != nil {
+				t.Errorf("%s in %s, as advised: got %v, want no error", text, form, err)
+			}
 		}
+	}
+	if err := eval(`"echo $1 ${60 * 60} ${1.5} ${2026}" # ${1}`); err != nil {
+		t.Errorf("numbers: got %v, want no error", err)
 	}
 }

@@ -1,6 +1,7 @@
 package jobspec
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -120,8 +121,11 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 		return false
 	}
 	if !dotted || !ok {
-		d.report(e.Range(), sheaf.Invalid.Errorf("unknown run-time reference ${%s}", d.sourceText(e.Range())).WithField(path).
-			WithHint(didYouMean(name, known)))
+		text, hint := d.sourceText(e.Range()), didYouMean(name, known)
+		if !strings.Contains(text, ".") {
+			hint += fmt.Sprintf("; for a shell's own write $${%s}", escapeControl(text))
+		}
+		d.report(e.Range(), sheaf.Invalid.Errorf("unknown run-time reference ${%s}", text).WithField(path).WithHint(hint))
 		return false
 	}
 	if strings.HasSuffix(t.pending.String(), "$") {

@@ -47,7 +47,7 @@ func (t *Task) NamedDirs(job *sheaf.Job, hasMounts bool) *NamedDirs {
 		IsWorker: job.Task.Worker != nil}
 }
 
-// RecordsFailures reports whether the task needs a working directory of the client for the checks of its substitutions.
+// RecordsFailures reports whether the task needs a working directory of the client for the checks of its script.
 func (t *Task) RecordsFailures() bool {
 	return t != nil && t.script != nil && t.script.RecordsFailures()
 }

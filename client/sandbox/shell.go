@@ -4,6 +4,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
@@ -32,7 +33,8 @@ func launchConfig(t *sheaf.Task, hasDirs bool) (map[string]any, *shellscript.Lau
 	template, _ := args[1].(string)
 	script, err := sheaf.Expand(template, func(string) (string, bool) { return "", false })
 	place := shellscript.Place{MayLackBash: t.IsContainer(), NeedsSignals: !t.IsContainer() || t.Checkpoint || t.Worker != nil,
-		HasDirs: hasDirs}
+		HasDirs: hasDirs, Placeholders: maps.Clone(t.Env)}
+	maps.DeleteFunc(place.Placeholders, func(name, _ string) bool { return !strings.HasPrefix(name, shellscript.ValuePrefix) })
 	launch := shellscript.NewLaunch(script, place)
 	entrypoint, _ := t.Config[sheaf.EntrypointArgument].([]any)
 	runsBash := t.Config["command"] == "bash" || len(entrypoint) == 1 && entrypoint[0] == "bash"
@@ -50,10 +52,10 @@ func launchConfig(t *sheaf.Task, hasDirs bool) (map[string]any, *shellscript.Lau
 	return config, launch
 }
 
-// FailedLine is [shellscript.Launch.FailedLine] for any task.
-func (t *Task) FailedLine(stderr string) (line int, rest string) {
+// Explain is [shellscript.Launch.Explain] for any task.
+func (t *Task) Explain(cause string, code int, stderr string) shellscript.Failure {
 	if t.script == nil {
-		return 0, stderr
+		return shellscript.Failure{Cause: cause, Stderr: shellscript.WithoutReports(stderr)}
 	}
-	return t.script.FailedLine(stderr)
+	return t.script.Explain(cause, code, stderr)
 }

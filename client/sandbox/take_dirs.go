@@ -22,13 +22,13 @@ import (
 )
 
 // TakeDirs removes the inputs from the working directory of a shell whose processes have all ended, and moves its outputs to the store.
-// It reports whether only the files of the job remain. A failure in a substitution is its error.
+// It reports whether only the files of the job remain. A failure that a check of the script has recorded is its error.
 func (s *Space) TakeDirs(job *sheaf.Job, files []sheaf.JobFile) (clean bool, err error) {
 	if s.workerDir != "" && s.workingDir(false) == s.Scratch { // its directories stay
-		return true, takeFailure(s.workerDir)
+		return true, takeFailure(s.workerDir, job)
 	}
 	dir := s.workingDir(NeedsShellDir(job))
-	err = errors.Join(takeFailure(dir), s.takeInputs(job, dir))
+	err = errors.Join(takeFailure(dir, job), s.takeInputs(job, dir))
 	for _, o := range s.Outputs {
 		if o.Target != sheaf.WorkingDir {
 			err = errors.Join(err, takeOutput(filepath.Join(dir, o.Name), o))
@@ -37,8 +37,8 @@ func (s *Space) TakeDirs(job *sheaf.Job, files []sheaf.JobFile) (clean bool, err
 	return hasOnlyJobFiles(dir, files) && !changedCopy(dir, files), err
 }
 
-// takeFailure removes the record of a failed substitution, and returns it as an error.
-func takeFailure(dir string) error {
+// takeFailure removes the record of a failed check, and returns it as an error.
+func takeFailure(dir string, job *sheaf.Job) error {
 	name := filepath.Join(dir, shellscript.FailureFile)
 	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0) // the task may have put anything there
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,8 +50,9 @@ func takeFailure(dir string) error {
 		_ = f.Close()
 	}
 	_ = os.Remove(name) // otherwise the next partition of a worker fails too
-	return sheaf.Invalid.New(cmp.Or(strings.TrimSpace(line), "a command in a substitution of shell has failed")).
-		WithHint("if it may fail, add || true before the closing parenthesis")
+	_, script := launchConfig(&job.Task, true)
+	failure := (&Task{script: script}).Explain("a command in a substitution of shell has failed", 0, line)
+	return sheaf.Invalid.New(failure.Cause).WithHint(failure.Hint)
 }
 
 // hasOnlyJobFiles reports whether every entry of dir is one of the job's files, or a directory of one.

@@ -144,3 +144,28 @@ func isPwd(s *syntax.Stmt) bool {
 	call, ok := s.Cmd.(*syntax.CallExpr)
 	return ok && len(call.Args) > 0 && call.Args[0].Lit() == "pwd"
 }
+
+// maxExpansion bounds the search for the end of an expansion.
+const maxExpansion = 200
+
+// ExpansionAt returns the ${…} at the start of a text if a shell would expand it, and otherwise "".
+func ExpansionAt(text []byte) string {
+	depth := 0
+	for i, c := range text[:min(len(text), maxExpansion)] {
+		switch c {
+		case '\n':
+			return ""
+		case '{':
+			depth++
+		case '}':
+			if depth--; depth > 0 {
+				continue
+			}
+			if _, err := Parse(string(text[:i+1])); err != nil {
+				return ""
+			}
+			return string(text[:i+1])
+		}
+	}
+	return ""
+}

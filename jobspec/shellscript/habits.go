@@ -10,6 +10,9 @@ import (
 // habits are the parts of a script that a trap on ERR could disturb, or that escape it.
 type habits struct {
 	functions       []string
+	commands        int // outside substitutions
+	hasLoop         bool
+	exits           bool // by itself, so that a failure may be no failed step
 	loadsCode       bool // which may set traps
 	handlesErrors   bool // with a trap that ours would change, or one that turns a failure into a success
 	mayStopSilently bool // before its last statement, without a report that reaches stderr
@@ -24,6 +27,16 @@ func findHabits(file *syntax.File) (h habits) {
 			}
 		case *syntax.Stmt:
 			h.addStatement(n)
+		case *syntax.ForClause, *syntax.WhileClause:
+			h.hasLoop = true
+		}
+		return true
+	})
+	syntax.Walk(file, func(n syntax.Node) bool {
+		switch n.(type) {
+		case *syntax.CallExpr, *syntax.TestClause, *syntax.ArithmCmd, *syntax.LetClause, *syntax.DeclClause:
+			h.commands++
+			return false
 		}
 		return true
 	})
@@ -46,7 +59,9 @@ func (h *habits) addStatement(s *syntax.Stmt) {
 			text := wordText(w)
 			return strings.EqualFold(Unquote(text), "ERR") || strings.Contains(text, "exit ")
 		})
-	case "exec", "exit", "return", "set":
+	case "exit":
+		h.exits, h.mayStopSilently = true, true
+	case "exec", "return", "set":
 		h.mayStopSilently = true
 	}
 }
@@ -81,27 +96,6 @@ func (h *habits) mayReplaceShell(s *syntax.Stmt) bool {
 		return false
 	}
 	name, _ := commandOf(call)
-	return !slices.Contains(h.functions, name) && !slices.Contains([]string{"echo", "exit", "printf", "return"}, name)
-}
-
-// callsFunction reports whether a statement has a call that may run a function, which could read $?.
-func (h *habits) callsFunction(s *syntax.Stmt) (found bool) {
-	syntax.Walk(s, func(n syntax.Node) bool {
-		if call, ok := n.(*syntax.CallExpr); ok && len(call.Args) > 0 && len(h.functions) > 0 {
-			name, _ := commandOf(call)
-			found = found || name == "" || slices.Contains(h.functions, name)
-		}
-		return !found
-	})
-	return found
-}
-
-// readsStatus reports whether a statement may read what the one before it has left.
-func readsStatus(s *syntax.Stmt) (found bool) {
-	syntax.Walk(s, func(n syntax.Node) bool {
-		p, ok := n.(*syntax.ParamExp)
-		found = found || ok && p.Param != nil && slices.Contains([]string{"?", "_", "PIPESTATUS"}, p.Param.Value)
-		return !found
-	})
-	return found
+	return !slices.Contains(h.functions, name) &&
+		!slices.Contains([]string{"echo", "exit", "printf", "return", "[", "test", ":", "true", "false", "wait"}, name)
 }

@@ -1,37 +1,35 @@
 package shellscript
 
 import (
-	"strconv"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
-
-	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
-// A stored script never changes, because reuse compares it. What helps it to start, and to say where it stopped, is added on the node.
-// All of that stands on existing lines, so that their numbers stay. A script that could notice it gets nothing.
+// A stored or typed script never changes, because reuse compares it. Its checks, and what helps it to say where it stopped, are added when
+// it starts. All of that stands on existing lines, so that their numbers stay. A script that could notice the trap gets none.
 
 const (
-	// reportLine prints the line of a command that ends the script. One in a subshell, or after set +e, does not.
-	reportLine = `trap 'case ${BASH_SUBSHELL:-}$- in 0*e*) echo "$0: line $LINENO: the script stops here" >&2 || :; esac' ERR; `
-	// maxArgument is the longest argument that Linux passes to a program.
-	maxArgument = 128<<10 - 1
+	setTrap = `trap "$` + trapVariable + `" ERR; `
+	// removeTrap keeps a trap that loaded code has set. It costs a process, so other scripts get removeAnyTrap.
+	removeTrap    = `case $(trap -p ERR 2>/dev/null || :) in *sheaf-shell*) trap - ERR; esac; `
+	removeAnyTrap = "trap - ERR 2>/dev/null || :; "
+	// maxArgument is the longest argument that Linux passes to a program, less space for the helpers.
+	maxArgument = 128<<10 - 4<<10
 )
 
-var (
-	report    = lazy.Regexp(`sheaf-shell: line (\d+): the script stops here\n?`)
-	shellsOwn = lazy.Regexp(`(?m)^sheaf-shell: (-c: )?line \d+: .*\n?\z`)
-)
-
-// Launch is the script of a jobspec's shell, as a node starts it.
+// Launch is a script with its checks: the shell of a jobspec, or a quoted command.
 type Launch struct {
-	body     string       // after StrictMode
-	file     *syntax.File // nil if the script has a syntax error
-	trap     string       // the commands that make bash report lines, or ""
-	lastLine int          // where the script has failed if it has reported nothing; 0 if that is uncertain
-	bashism  string
-	helper   string // defines what the checks of substitutions call; "" without any
+	place  Place
+	source string       // what the user has written
+	file   *syntax.File // of source; nil if that has a syntax error
+	habits habits
+	links  string // the commands that link inputs and outputs
+	body   string // source with the checks
+	trap   string // the commands that make bash report where it stops, or ""
+	// lastLine is where the script has failed if it has reported nothing; 0 if that is uncertain.
+	lastLine int
+	isShell  bool
 }
 
 // Place describes where a script runs.
@@ -42,67 +40,115 @@ type Place struct {
 	NeedsSignals bool
 	// HasDirs says that the inputs and outputs are directories of the working directory, so that the script must not link them.
 	HasDirs bool
+	// Placeholders has the text that the user has written for each variable that stands for a value.
+	Placeholders map[string]string
 }
 
-// NewLaunch prepares a stored script. It returns nil for a text that is none.
+// NewLaunch prepares the stored script of a jobspec's shell. It returns nil for a text that is none.
 func NewLaunch(script string, place Place) *Launch {
-	body, ok := strings.CutPrefix(script, StrictMode)
-	if !ok {
+	if !strings.HasPrefix(script, StrictMode) {
 		return nil
 	}
-	if place.HasDirs {
-		body = WithoutPrelude(script)
-	}
-	l := &Launch{body: checkSubstitutions(body)}
-	if l.body != body {
-		body, l.helper = l.body, recordFailure
-	}
-	file, err := Parse(body)
-	if err != nil {
-		l.bashism = "its syntax"
-		return l
-	}
-	l.file, l.bashism = file, findBashism(file, body)
-	hasRoom := len(StrictMode+l.helper+body)+len(reportLine)+100 < maxArgument
-	if len(file.Stmts) > 0 && strings.Contains(strings.TrimSpace(body), "\n") && hasRoom {
-		l.addTrap(place)
+	l := NewCommand(WithoutPrelude(script), place)
+	l.isShell = true
+	if !place.HasDirs {
+		l.links = script[len(StrictMode) : len(script)-len(l.source)]
 	}
 	return l
 }
 
-func (l *Launch) addTrap(place Place) {
-	habits, last := findHabits(l.file), l.file.Stmts[len(l.file.Stmts)-1]
-	if habits.handlesErrors {
-		return
+// MayNeedChecks is false for most scripts that [NewCommand] leaves as they are, and is much faster.
+func MayNeedChecks(script string) bool { return strings.ContainsAny(script, ";&|(`\n") }
+
+// NewCommand prepares a quoted command, whose shell gets -e and pipefail as options.
+func NewCommand(script string, place Place) *Launch {
+	l := &Launch{place: place, source: script, body: script}
+	file, err := Parse(script)
+	if err != nil { // the shell reports it
+		return l
 	}
-	if place.NeedsSignals && habits.mayReplaceShell(last) {
-		if habits.loadsCode || readsStatus(last) || habits.callsFunction(last) {
-			return // the command that removes the trap could remove another, and sets $?
+	l.file, l.habits = file, findHabits(file)
+	c := check(script, file)
+	if l.hasSteps() && !l.habits.handlesErrors && len(c.result()) < maxArgument {
+		l.addTrap(c)
+	}
+	l.body = c.result()
+	return l
+}
+
+func (l *Launch) isMultiline() bool { return strings.Contains(strings.TrimSpace(l.source), "\n") }
+
+// hasSteps reports whether a failure of the script could be that of several commands.
+func (l *Launch) hasSteps() bool {
+	return l.habits.commands > 1 || l.habits.commands == 1 && (l.isMultiline() || l.habits.hasLoop)
+}
+
+func (l *Launch) addTrap(c *checker) {
+	stmts := l.file.Stmts
+	last := len(stmts) - 1
+	untrapped := last // the first statement that runs without the trap, if any does
+	if l.place.NeedsSignals && l.habits.mayReplaceShell(stmts[last]) {
+		for untrapped > 0 && (c.readsStatus(stmts[untrapped]) || c.readsFirst(stmts[untrapped], "_")) { // the removal would change those
+			untrapped--
 		}
-		start := last.Pos().Offset()
-		l.body = l.body[:start] + "trap - ERR 2>/dev/null || :; " + l.body[start:]
+		if _, isSimple := stmts[0].Cmd.(*syntax.CallExpr); untrapped == 0 && isSimple {
+			return
+		}
+		remove, start := removeAnyTrap, stmts[untrapped].Pos().Offset()
+		if l.habits.loadsCode {
+			remove = removeTrap
+		}
+		c.inserts[start] = remove + c.inserts[start]
 	}
-	l.trap = reportLine
-	if len(habits.functions) > 0 && !habits.loadsCode { // functions inherit it
-		l.trap = "set -E; " + reportLine
+	l.trap = setTrap
+	if len(l.habits.functions) > 0 && !l.habits.loadsCode { // functions inherit it
+		l.trap = "set -E; " + setTrap
 	}
-	if !place.MayLackBash && !habits.loadsCode && !habits.mayStopSilently {
-		l.lastLine = int(last.Pos().Line())
+	if !l.place.MayLackBash && !l.habits.loadsCode && !l.habits.mayStopSilently && untrapped == last {
+		l.lastLine = int(stmts[last].Pos().Line())
 	}
 }
 
-// Bash returns the script for bash -c.
-func (l *Launch) Bash() string { return StrictMode + l.trap + l.helper + l.body }
+// prefix returns what precedes the body in bash.
+func (l *Launch) prefix() string { return l.trap + exportHelpers(l.body) }
+
+// Command returns the script of a quoted command, without the definitions that it needs.
+func (l *Launch) Command() string {
+	if l.place.MayLackBash {
+		return l.body
+	}
+	return l.prefix() + l.body
+}
+
+// Definitions returns what must precede [Launch.Command].
+func (l *Launch) Definitions() string {
+	return define(l.Command(), recordBySignal, !l.place.MayLackBash)
+}
+
+// Bash returns the script of a jobspec's shell for bash -c.
+func (l *Launch) Bash() string { return l.bashPrefix() + l.body }
+
+func (l *Launch) bashPrefix() string {
+	return StrictMode + l.links + define(l.trap+l.body, recordInFile, true) + l.prefix()
+}
 
 // RecordsFailures reports whether the script may write [FailureFile].
-func (l *Launch) RecordsFailures() bool { return l.helper != "" }
+func (l *Launch) RecordsFailures() bool { return needsRecord(l.body) }
 
 // chooseShell gets the two prefixes and the body as its arguments.
 const chooseShell = `command -v bash >/dev/null && exec bash -c "$1$3" "$0"; exec sh -c "$2$3" "$0"`
 
 // AnyShell returns the arguments of sh for an image that may lack bash. name is $0.
 func (l *Launch) AnyShell(name string) []string {
-	return []string{"-c", chooseShell, name, StrictMode + l.trap, l.posixPrefix(), l.helper + l.body}
+	return []string{"-c", chooseShell, name, l.bashPrefix(), l.posixPrefix(), l.body}
+}
+
+// bashism returns the first construct of the script that needs bash, or "".
+func (l *Launch) bashism() string {
+	if l.file == nil {
+		return "its syntax"
+	}
+	return findBashism(l.file, l.source)
 }
 
 func (l *Launch) posixPrefix() string {
@@ -110,26 +156,12 @@ func (l *Launch) posixPrefix() string {
 		message := "the script needs bash for " + reason + ", and the image has only sh: choose an image with bash"
 		return `echo "$0: "` + SingleQuote(message) + ` >&2; exit 2; `
 	}
-	switch {
-	case l.bashism != "":
-		return fail(l.bashism) + "\n" // sh would parse the rest of the line first
-	case hasPipeline(l.file):
-		return "set -eu; if (set -o pipefail) 2>/dev/null; then set -o pipefail; else " + fail("failures in pipelines") + "fi; "
+	if bashism := l.bashism(); bashism != "" {
+		return fail(bashism) + "\n" // sh would parse the rest of the line first
 	}
-	return "set -eu; "
-}
-
-// FailedLine returns the line at which the script has failed, or 0 if that is unknown or the shell has said it. stderr is the end of what
-// it has printed, and rest is that without the report.
-func (l *Launch) FailedLine(stderr string) (line int, rest string) {
-	line, rest = l.lastLine, stderr
-	if all := report.FindAllStringSubmatchIndex(stderr, -1); all != nil {
-		m := all[len(all)-1]
-		line, _ = strconv.Atoi(stderr[m[2]:m[3]]) // 0 if it is too large
-		rest = strings.TrimSuffix(stderr[:m[0]]+stderr[m[1]:], "\n")
+	options := "set -eu; "
+	if hasPipeline(l.file) {
+		options += "if (set -o pipefail) 2>/dev/null; then set -o pipefail; else " + fail("failures in pipelines") + "fi; "
 	}
-	if shellsOwn.MatchString(rest) {
-		return 0, rest
-	}
-	return line, rest
+	return options + l.links + define(l.body, recordInFile, false)
 }

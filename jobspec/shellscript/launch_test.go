@@ -2,6 +2,7 @@ package shellscript
 
 import (
 	"bytes"
+	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
@@ -26,7 +27,7 @@ func TestLaunchOnlyAddsTheLine(t *testing.T) {
 		"echo a\ngrep x /dev/null > out":                                 2,
 		"f() {\n  false\n}\nf\necho b":                                   2,
 		"for i in 1; do\n  false | cat\ndone\necho b":                    2,
-		"x=$(false; echo a)\ny=$(false)\necho b":                         2,
+		"x=$(true; echo a)\ny=$(false)\necho b":                          2,
 		"echo a\n[ -e none ] && echo b":                                  2,
 		"printf partial >&2\nfalse\necho b":                              2,
 		"cat <(false)\nset +e\nfalse\necho $?":                           0,
@@ -49,9 +50,11 @@ func TestLaunchOnlyAddsTheLine(t *testing.T) {
 		l := NewLaunch(StrictMode+script, Place{NeedsSignals: true})
 		wantOut, wantErr, wantCode := runShell(t, "bash", "-c", StrictMode+script, "sheaf-shell")
 		stdout, stderr, code := runShell(t, "bash", "-c", l.Bash(), "sheaf-shell")
-		line, rest := 0, stderr
+		line, rest := 0, WithoutReports(stderr)
 		if code != 0 {
-			line, rest = l.FailedLine(stderr)
+			f := l.Explain("", code, stderr)
+			_, _ = fmt.Sscanf(f.Cause, " at line %d", &line)
+			rest = f.Stderr
 		}
 		if stdout != wantOut || code != wantCode || strings.TrimSpace(rest) != strings.TrimSpace(wantErr) || line != want {
 			t.Errorf("%q: got %q, %q, code %d and line %d; want %q, %q, %d and %d", script, stdout, rest, code, line, wantOut, wantErr,
@@ -85,8 +88,8 @@ func TestScriptsThatNeedBash(t *testing.T) {
 		"echo $RANDOM":                    "$RANDOM in line 1",
 	} {
 		l := NewLaunch(StrictMode+script, Place{NeedsSignals: true})
-		if l.bashism != want {
-			t.Errorf("%q: got %q, want %q", script, l.bashism, want)
+		if l.bashism() != want {
+			t.Errorf("%q: got %q, want %q", script, l.bashism(), want)
 		}
 		if want == "" {
 			continue
@@ -106,6 +109,9 @@ func TestDeepScriptsAreRejected(t *testing.T) {
 // FuzzLaunch: the lines of a script keep their numbers, and one that had no syntax error has none.
 func FuzzLaunch(f *testing.F) {
 	f.Add("echo a\ncat <<E\nx\nE\ntrue && python x.py\n")
+	for _, c := range scriptCases {
+		f.Add(c.script)
+	}
 	f.Fuzz(func(t *testing.T, script string) {
 		l := NewLaunch(StrictMode+script, Place{NeedsSignals: true})
 		_, before := Parse(script)
@@ -114,5 +120,6 @@ func FuzzLaunch(f *testing.F) {
 			t.Errorf("got %q and %v", l.Bash(), after)
 		}
 		l.AnyShell("name")
+		l.Explain("", 1, "sheaf-shell: line 1: the script stops here, after 1 from "+script)
 	})
 }

@@ -105,7 +105,7 @@ func describeBraces(words []*syntax.Word) string {
 func hasPipeline(file *syntax.File) (found bool) {
 	syntax.Walk(file, func(n syntax.Node) bool {
 		command, ok := n.(*syntax.BinaryCmd)
-		found = found || ok && (command.Op == syntax.Pipe || command.Op == syntax.PipeAll)
+		found = found || ok && isPipe(command)
 		return !found
 	})
 	return found

@@ -123,9 +123,21 @@ func Rewrite(text Word, o Options) (*Script, error) {
 // Body returns the script for a shell that has the variables in its environment. There must be no Lists.
 func (s *Script) Body() string { return apply(s.text, s.edits) }
 
-// Program returns the script for a shell whose arguments are the Singles, the Lists, and the script's own. count is the expression for the
-// length of a list, after the Singles are shifted.
-func (s *Script) Program(count string) string { return s.shell.program(s.Body(), count) }
+// Program returns the script for a shell whose arguments are the Singles, the Lists, and the script's own. body is [Script.Body], perhaps
+// with checks. count is the expression for the length of a list, after the Singles are shifted.
+func (s *Script) Program(body, count string) string { return s.shell.program(body, count) }
+
+// Placeholders returns the value for [Place.Placeholders].
+func (s *Script) Placeholders() map[string]string {
+	texts := map[string]string{}
+	for i, w := range s.Singles {
+		texts[s.shell.variable(strconv.Itoa(i+1))] = w.String()
+	}
+	for i, w := range s.Lists {
+		texts[s.shell.listVariable(i)] = w.String()
+	}
+	return texts
+}
 
 // SeveralValuesError is the error about a word with several values where only one fits.
 func SeveralValuesError(w fmt.Stringer, where string) error {

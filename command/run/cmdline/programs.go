@@ -15,6 +15,20 @@ import (
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
+// withoutSubstitutions returns the text of a word of a script without the commands in it, whose arguments are words of their own.
+func withoutSubstitutions(w *syntax.Word, script string) (text string) {
+	from := w.Pos().Offset()
+	syntax.Walk(w, func(n syntax.Node) bool {
+		switch n.(type) {
+		case *syntax.CmdSubst, *syntax.ProcSubst:
+			text, from = text+script[from:max(from, n.Pos().Offset())]+"_", min(n.End().Offset(), w.End().Offset())
+			return false
+		}
+		return true
+	})
+	return text + script[from:w.End().Offset()]
+}
+
 // checkPrograms finds what the command's own code may get otherwise than its author expects.
 func (c *Command) checkPrograms() {
 	calls, all := [][]word{c.typed}, slices.Concat(c.typed...)
@@ -27,7 +41,7 @@ func (c *Command) checkPrograms() {
 				if call, ok := n.(*syntax.CallExpr); ok {
 					var args []word
 					for _, w := range call.Args {
-						args = append(args, script.unmark(strings.Trim(text[w.Pos().Offset():w.End().Offset()], `'"`)))
+						args = append(args, script.unmark(strings.Trim(withoutSubstitutions(w, text), `'"`)))
 					}
 					calls = append(calls, args)
 				}

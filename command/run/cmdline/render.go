@@ -28,7 +28,7 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 		return list
 	}
 	words := c.args
-	if c.script == nil && c.strictScript > 0 { // without the checks of substitutions
+	if c.script == nil && c.strictScript > 0 { // without its checks
 		words = c.typed
 	}
 	if s := c.script; s != nil {

@@ -64,7 +64,11 @@ func (c *Command) rewriteScript() error {
 		return shellscript.OtherShellError(call.Name)
 	}
 	call, ok := shellscript.FindShell(args)
-	if !ok || !c.typed[call.Script].hasPlaceholder() {
+	if !ok {
+		return nil
+	}
+	if text := c.typed[call.Script]; !text.hasPlaceholder() {
+		c.setScript(call.Script, literalWord(c.withChecks(text.String(), nil)))
 		return nil
 	}
 	text, rest := c.typed[call.Script], c.typed[call.Script+1:]
@@ -72,6 +76,7 @@ func (c *Command) rewriteScript() error {
 		if c.repeats(text) {
 			return shellscript.SeveralValuesError(text, "the script of a shell")
 		}
+		c.checkListedScripts()
 		return nil
 	}
 	s := &script{command: c, index: call.Script}
@@ -98,7 +103,8 @@ func (c *Command) rewriteScript() error {
 	}
 	count := fmt.Sprintf("$((($#-%d)/%d))", len(rest)-repeated, len(s.Lists)+repeated)
 	c.script = s
-	c.args = slices.Concat(c.typed[:call.Script], []word{literalWord(s.Program(count)), name}, s.words(s.Singles), s.words(s.Lists), rest)
+	program := s.Program(c.withChecks(s.Body(), s.Placeholders()), count)
+	c.args = slices.Concat(c.typed[:call.Script], []word{literalWord(program), name}, s.words(s.Singles), s.words(s.Lists), rest)
 	return nil
 }
 

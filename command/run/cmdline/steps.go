@@ -7,29 +7,22 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 )
 
-// stopsEarly reports whether the script of a one-argument command ends at its first failed step. It does not if it reads their status, or
-// if it only calls a function of the caller, who has written that for an ordinary shell.
-func (c *Command) stopsEarly(script word) bool {
-	if script.isItem() {
+// stopsEarly reports whether the script of a one-argument command ends at its first failed step. It does not if it only calls a function
+// of the caller, who has written that for an ordinary shell.
+func stopsEarly(script word) bool {
+	file, err := shellscript.Parse(script.marked())
+	if err != nil || len(file.Stmts) != 1 {
 		return true
 	}
-	file, err := shellscript.Parse(script.marked())
-	if err == nil && len(file.Stmts) == 1 {
-		if call, ok := file.Stmts[0].Cmd.(*syntax.CallExpr); ok && len(call.Args) > 0 && isFunction(call.Args[0].Lit()) {
-			return false
-		}
-	}
-	c.hasSteps = !shellscript.ReadsStatus(script.marked()) && err == nil && len(file.Stmts) > 1
-	return !shellscript.ReadsStatus(script.marked())
+	call, ok := file.Stmts[0].Cmd.(*syntax.CallExpr)
+	return !ok || len(call.Args) == 0 || !isFunction(call.Args[0].Lit())
 }
 
 func isFunction(name string) bool { return os.Getenv("BASH_FUNC_"+name+"%%") != "" }
-
-// HasSteps reports whether the command is a script of several steps that ends at the first failed one.
-func (c *Command) HasSteps() bool { return c.hasSteps }
 
 // defaultShell returns the arguments before a script.
 func defaultShell(stopsEarly bool) (words []word) {
@@ -46,29 +39,69 @@ func defaultShell(stopsEarly bool) (words []word) {
 	return words
 }
 
-// checkSubstitutions makes a failure within $(…) end a script that stops early. It follows rewriteScript.
-func (c *Command) checkSubstitutions() error {
-	if c.strictScript == 0 {
-		return nil
-	}
-	c.args = slices.Clone(c.args)
-	switch script := &c.args[c.strictScript]; {
-	case !script.hasPlaceholder():
-		*script = literalWord(shellscript.WithChecks(script.String()))
-	case script.isItem() && c.anyReadsStatus((*script)[0]):
-		*script = append(literalWord(shellscript.LenientIfReadsStatus), *script...)
-	}
-	return nil
+// newLaunch adds the checks to a script that stops early.
+func (c *Command) newLaunch(script string, placeholders map[string]string) *shellscript.Launch {
+	return shellscript.NewCommand(script, shellscript.Place{MayLackBash: c.lacksBash(), NeedsSignals: true, Placeholders: placeholders})
 }
 
-// anyReadsStatus reports whether some command of a list handles failures itself.
-func (c *Command) anyReadsStatus(command part) bool {
+func (c *Command) lacksBash() bool { return c.typed[0].String() != "bash" }
+
+// withChecks returns the text that the shell gets for the only script of a command.
+func (c *Command) withChecks(script string, placeholders map[string]string) string {
+	if c.strictScript == 0 {
+		return script
+	}
+	c.launch = c.newLaunch(script, placeholders)
+	return c.launch.Definitions() + c.launch.Command()
+}
+
+func (c *Command) setScript(index int, script word) {
+	c.args = slices.Clone(c.args)
+	c.args[index] = script
+}
+
+// checkListedScripts gives the checks to commands that are the items. They change only the values that the job gets, and not the items.
+func (c *Command) checkListedScripts() {
+	if c.strictScript == 0 {
+		return
+	}
+	script := c.typed[c.strictScript][0]
 	for item := range c.list.Len() {
-		if member, _ := c.list.Members(item); shellscript.ReadsStatus(c.value(command, position{item: item, member: member})) {
-			return true
+		if shellscript.MayNeedChecks(c.listedScript(item)) {
+			script.isChecked = true
+			c.setScript(c.strictScript, append(literalWord(shellscript.Definitions(!c.lacksBash())), script))
+			return
 		}
 	}
-	return false
+}
+
+func (c *Command) listedScript(item int) string {
+	member, _ := c.list.Members(item)
+	return c.value(c.typed[c.strictScript][0], position{item: item, member: member})
+}
+
+// checkedValue returns the value of a part with isChecked.
+func (c *Command) checkedValue(item int) string {
+	script := c.listedScript(item)
+	if !shellscript.MayNeedChecks(script) {
+		return script
+	}
+	return c.newLaunch(script, nil).Command()
+}
+
+// HasChecks reports whether the command's stderr may have reports for [Command.Explain].
+func (c *Command) HasChecks() bool { return c.strictScript > 0 }
+
+// Explain is [shellscript.Launch.Explain] for any command. plan may be nil.
+func (c *Command) Explain(plan *items.Plan, partition int, cause string, code int, stderr string) shellscript.Failure {
+	launch := c.launch
+	if launch == nil && c.strictScript > 0 && plan != nil {
+		launch = c.newLaunch(c.listedScript(int(plan.Items(partition)[0])), nil)
+	}
+	if launch == nil {
+		return shellscript.Failure{Cause: cause, Stderr: stderr}
+	}
+	return launch.Explain(cause, code, stderr)
 }
 
 // Identity returns the words that identify the command in the history of returned files, which lasts across releases.

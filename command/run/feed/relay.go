@@ -119,7 +119,7 @@ func (r *relay) printed(run string, e api.Ended) error {
 	}
 	if e.State == sheaf.PartitionFailed {
 		r.hasFailed = true
-		cause, hint := report.DescribeFailure(r.work, e)
+		cause, hint := report.DescribeFailure(r.work, e, string(e.Stderr))
 		end.Failure, end.Error = cmp.Or(e.Failure, sheaf.FailExit.String()), cause
 		if hint != "" {
 			end.Error += "\n" + hint

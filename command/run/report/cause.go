@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
@@ -14,18 +13,11 @@ import (
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/phrase"
-	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
-// brokenPipe is the exit code of a shell whose command was killed by SIGPIPE.
-const brokenPipe = 141
-
 const fixedPathHint = "tasks get a fixed PATH, not yours: if the nodes have the program elsewhere, add -env PATH=DIR:/usr/bin:/bin"
-
-// stepHint is for a script that has failed without a message, as grep does if it finds nothing.
-const stepHint = "a failed step ends the task; if it may fail, write STEP || true"
 
 // missedHint returns the remedy if an error is that a task has missed a file, and otherwise "".
 func missedHint(err error) string {
@@ -35,24 +27,22 @@ func missedHint(err error) string {
 	return ""
 }
 
-// DescribeFailure returns how a task ended and what to do about it, in terms of flags.
-func DescribeFailure(w *workload.Work, e api.Ended) (cause, hint string) {
-	switch e.Failure {
-	case sheaf.FailTimeout.String():
+// DescribeFailure returns how a task ended and what to do about it, in terms of flags. stderr is the end of what it has printed.
+func DescribeFailure(w *workload.Work, e api.Ended, stderr string) (cause, hint string) {
+	cause = cmp.Or(e.Reason, fmt.Sprintf("exit code %d", e.ExitCode))
+	switch {
+	case e.Failure == sheaf.FailTimeout.String():
 		return fmt.Sprintf("killed after -timeout %s", w.Request.Failure.Timeout), ""
-	case sheaf.FailMemory.String():
+	case e.Failure == sheaf.FailMemory.String():
 		return describeMemoryKill(&w.Request.Tasks)
-	}
-	if e.ExitCode == brokenPipe && slices.Contains(w.Command.Typed(), "pipefail") {
-		hint = "SIGPIPE: a reader such as head left the pipeline early; if that is intended, begin the script with set +o pipefail;"
-	}
-	if e.ExitCode == shellscript.SubstitutionFailed && slices.Contains(w.Command.Typed(), "-ec") {
-		return "a command in a substitution has failed", "if it may fail, write || true before the closing parenthesis"
+	case e.ExitCode > 0:
+		f := w.Command.Explain(w.Plan, e.Partition, cause, e.ExitCode, stderr)
+		cause, hint = f.Cause, f.Hint
 	}
 	if e.ExitCode == workload.NotFound && hasFixedPath(w) {
 		hint = fixedPathHint
 	}
-	return cmp.Or(e.Reason, fmt.Sprintf("exit code %d", e.ExitCode)), cmp.Or(pathHint(w, e.Reason), hint)
+	return cause, cmp.Or(pathHint(w, e.Reason), hint)
 }
 
 // pathHint returns the remedy for a message of a node, if that says that it has not found the program.

@@ -46,15 +46,15 @@ func (t *Tally) Outcome(e Ending) error {
 // taskOutcome returns the outcome of a command without items that has failed: that of its only task.
 func (t *Tally) taskOutcome() error {
 	e := t.last
-	cause, hint := DescribeFailure(t.work, e)
+	cause, hint := DescribeFailure(t.work, e, t.lastStderr)
 	message := strings.TrimSpace(phrase.Escape(cause+onHost(e)) + "\n" + hint)
 	switch err := t.rejected[e.Partition].err; {
 	case missedHint(err) != "":
 		return exit.Errorf(exit.RunFailed, "the task failed: %v\n%s", err, missedHint(err))
 	case err != nil:
 		return &exit.Error{Code: exit.RunFailed, Err: err}
-	case e.Failure == sheaf.FailExit.String():
-		return &exit.Error{Code: e.ExitCode, Msg: hint, OfTask: true}
+	case e.Failure == sheaf.FailExit.String() && hint == "": // the task has said it all, as in a shell
+		return &exit.Error{Code: e.ExitCode, OfTask: true}
 	case e.Failure == sheaf.FailTimeout.String():
 		return &exit.Error{Code: exit.TimedOut, Msg: cause}
 	case e.ExitCode > 0:

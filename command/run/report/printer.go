@@ -7,15 +7,14 @@ import (
 	"io"
 	"math"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
-	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/resume/uptodate"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -89,6 +88,9 @@ func (p *Printer) Write(partition int, stderr bool, data []byte) {
 		if extra := len(p.stderrTail) - stderrTailBytes; extra > stderrTailBytes {
 			p.stderrTail = slices.Delete(p.stderrTail, 0, extra)
 		}
+		if p.work.Command.HasChecks() { // the summary names the step
+			data = []byte(shellscript.WithoutReports(string(data)))
+		}
 	} else {
 		if !p.stdoutBegun && p.work.Pieces != nil {
 			p.headers.begin(p.work.Pieces, p.work.FirstItem(partition))
@@ -106,12 +108,12 @@ func (p *Printer) HasBegunStdout(partition int) bool {
 	return p.partition == partition && p.stdoutBegun
 }
 
-// End ends the output of a partition, and returns the line of its stderr that would explain a failure.
-func (p *Printer) End(partition int) (stderrLine string) {
+// End ends the output of a partition, and returns the end of its stderr.
+func (p *Printer) End(partition int) (stderr string) {
 	p.begin(partition)
-	stderrLine = strings.ToValidUTF8(errorline.Find(string(p.stderrTail)), "\uFFFD")
+	stderr = string(p.stderrTail)
 	p.Flush()
-	return stderrLine
+	return stderr
 }
 
 // begin ends the output of an earlier partition that was printed live and then cancelled, so that it never reached End.

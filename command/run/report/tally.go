@@ -8,6 +8,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/internal/errorline"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/resume/uptodate"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/lazy"
@@ -28,11 +30,12 @@ type Tally struct {
 	// WasDrained reports that the run has ended early without stopping a task.
 	WasDrained bool
 
-	work     *workload.Work
-	failures failures
-	rejected map[int]rejection
-	conflict string    // how to avoid that two tasks write one path, if they have
-	last     api.Ended // the last partition that has ended
+	work       *workload.Work
+	failures   failures
+	rejected   map[int]rejection
+	conflict   string    // how to avoid that two tasks write one path, if they have
+	last       api.Ended // the last partition that has ended
+	lastStderr string    // of the last one that has failed
 }
 
 // rejection is why a partition fails although its task has succeeded.
@@ -90,8 +93,9 @@ func (t *Tally) StateOf(e api.Ended) sheaf.PartitionState {
 // IsExplained reports whether Explain has got a partition whose task has succeeded.
 func (t *Tally) IsExplained(e api.Ended) bool { return t.rejected[e.Partition].isExplained }
 
-// Explain enters a partition that was counted as failed into the summary, and describes it in a line. message is from its stderr.
-func (t *Tally) Explain(e api.Ended, message string) string {
+// Explain enters a partition that was counted as failed into the summary, and describes it in a line. stderr is the end of its log.
+func (t *Tally) Explain(e api.Ended, stderr string) string {
+	t.lastStderr = stderr
 	r, isRejected := t.rejected[e.Partition]
 	if isRejected {
 		r.isExplained = true
@@ -111,12 +115,9 @@ func (t *Tally) Explain(e api.Ended, message string) string {
 	case isRejected:
 		f.cause, f.hint = r.err.Error(), missedHint(r.err)
 	default:
-		f.message = message
-		f.cause, f.hint = DescribeFailure(t.work, e)
-		if message == "" && f.hint == "" && e.Failure == sheaf.FailExit.String() && command.HasSteps() {
-			f.hint = stepHint
-		}
-		if command.WritesOut() && !command.NeedsRelativeOut() && joinedOut.MatchString(message) {
+		f.message = strings.ToValidUTF8(errorline.Find(shellscript.WithoutReports(stderr)), "\uFFFD")
+		f.cause, f.hint = DescribeFailure(t.work, e, stderr)
+		if command.WritesOut() && !command.NeedsRelativeOut() && joinedOut.MatchString(f.message) {
 			f.hint = "{out} is an absolute path, but the program puts a directory before it: write ./{out}, which is relative if -o is"
 		}
 	}
