@@ -4,6 +4,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -11,10 +12,17 @@ import (
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
+// lockedOut begins the gap that 0.10.0 has stored for every task under Landlock, whose driver kept the tracer out. Such a task can be
+// traced now, so its output is not left to an estimate. Only rarely did the system itself cause that gap, which has other words now.
+const lockedOut = "the system does not allow ptrace"
+
 // Traces collects the traces of the runs of a job. Most are equal, and are kept once. The zero value is empty.
 type Traces struct {
 	// SetAside, if it is set, may take a trace that another machine must compare. It reports whether it has.
 	SetAside func(host string, encoded []byte) bool
+
+	// WasLockedOut is set by Add if a task should have had a trace.
+	WasLockedOut bool
 
 	list    []*deps.Trace
 	seen    map[uint64]bool // the results of Add, by the hash of its argument
@@ -37,6 +45,7 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 	if err != nil {
 		return false
 	}
+	t.WasLockedOut = t.WasLockedOut || strings.HasPrefix(trace.Gap, lockedOut)
 	isSetAside := t.SetAside != nil && t.SetAside(trace.Host, encoded)
 	if !isSetAside {
 		maps.Copy(t.sets, trace.Sets)

@@ -22,7 +22,7 @@ func (n *Nodes) CheckTraces(ctx context.Context, req *wire.CheckTracesRequest) (
 	if err := json.Unmarshal(req.GetJobJson(), &job); err != nil {
 		return nil, toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))
 	}
-	reply := &wire.CheckTracesReply{}
+	reply := &wire.CheckTracesReply{TracesUnderLandlock: true}
 	traces := nodefiles.Traces{SetAside: func(host string, encoded []byte) bool {
 		isWanted := slices.Contains(req.GetHosts(), host)
 		if isWanted {
@@ -46,7 +46,9 @@ func (n *Nodes) CheckTraces(ctx context.Context, req *wire.CheckTracesRequest) (
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	reply.Difference = difference.String()
+	if reply.Difference = difference.String(); traces.WasLockedOut {
+		reply.Difference = wire.NotTraced
+	}
 	return reply, nil
 }
 

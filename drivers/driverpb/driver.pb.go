@@ -1790,7 +1790,9 @@ type Exited struct {
 	// Unless it is empty, the execution was killed because tracing would have changed its result, for this reason. Without an error, it
 	// may start again untraced.
 	TraceAbort    string `protobuf:"bytes,14,opt,name=trace_abort,json=traceAbort,proto3" json:"trace_abort,omitempty"`
-	BadProgram    bool   `protobuf:"varint,15,opt,name=bad_program,json=badProgram,proto3" json:"bad_program,omitempty"` // with not_started: this node lacks the program or cannot execute it, whatever its arguments are
+	BadProgram    bool   `protobuf:"varint,15,opt,name=bad_program,json=badProgram,proto3" json:"bad_program,omitempty"`    // with not_started: this node lacks the program or cannot execute it, whatever its arguments are
+	InNamespace   bool   `protobuf:"varint,16,opt,name=in_namespace,json=inNamespace,proto3" json:"in_namespace,omitempty"` // it ran in a user namespace, because files were mounted for it
+	LostGroup     bool   `protobuf:"varint,17,opt,name=lost_group,json=lostGroup,proto3" json:"lost_group,omitempty"`       // it failed there, and one of those files belongs to a group of the user that the namespace lacks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1926,6 +1928,20 @@ func (x *Exited) GetTraceAbort() string {
 func (x *Exited) GetBadProgram() bool {
 	if x != nil {
 		return x.BadProgram
+	}
+	return false
+}
+
+func (x *Exited) GetInNamespace() bool {
+	if x != nil {
+		return x.InNamespace
+	}
+	return false
+}
+
+func (x *Exited) GetLostGroup() bool {
+	if x != nil {
+		return x.LostGroup
 	}
 	return false
 }
@@ -2452,7 +2468,7 @@ const file_driver_proto_rawDesc = "" +
 	"\x03Log\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xd9\x03\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x9b\x04\n" +
 	"\x06Exited\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x1b\n" +
 	"\texit_code\x18\x02 \x01(\x05R\bexitCode\x12\x16\n" +
@@ -2474,7 +2490,10 @@ const file_driver_proto_rawDesc = "" +
 	"\vtrace_abort\x18\x0e \x01(\tR\n" +
 	"traceAbort\x12\x1f\n" +
 	"\vbad_program\x18\x0f \x01(\bR\n" +
-	"badProgram\"\x8b\x02\n" +
+	"badProgram\x12!\n" +
+	"\fin_namespace\x18\x10 \x01(\bR\vinNamespace\x12\x1d\n" +
+	"\n" +
+	"lost_group\x18\x11 \x01(\bR\tlostGroup\"\x8b\x02\n" +
 	"\x05Event\x124\n" +
 	"\astarted\x18\x01 \x01(\v2\x18.sheaf.driver.v1.StartedH\x00R\astarted\x12(\n" +
 	"\x03log\x18\x02 \x01(\v2\x14.sheaf.driver.v1.LogH\x00R\x03log\x121\n" +

@@ -49,6 +49,15 @@ func loaderMounts(mounts []*driverpb.Mount) (list []loader.Mount) {
 	return list
 }
 
+// hasOtherGroup reports whether a mounted file belongs to a supplementary group of the user. A user namespace maps only the primary one.
+func hasOtherGroup(mounts []loader.Mount) bool {
+	groups, _ := os.Getgroups() // then there are none
+	return slices.ContainsFunc(mounts, func(m loader.Mount) bool {
+		var st unix.Stat_t
+		return m.Source != m.Target && unix.Stat(m.Source, &st) == nil && int(st.Gid) != os.Getegid() && slices.Contains(groups, int(st.Gid))
+	})
+}
+
 // openedOutside is the error of a task that has passed the path of a mounted file to a process outside its namespace, such as a daemon.
 const openedOutside = "a process without the task's mounts has opened a large input, and cannot have read it; a retry needs no mounts"
 

@@ -48,18 +48,6 @@ func (d *Driver) LoadIsolation() error {
 		return fmt.Errorf("read %s: %w", isolationVariable, err)
 	}
 	d.views.isolation = d.isolation
-	if d.isolation.SparesAdministrators { // until another task comes, theirs can be traced
-		return nil
-	}
-	return protectMemory()
-}
-
-// protectMemory hides the variables and secrets of all programs, which this process has. Landlock does not keep them from the thread that
-// forks a program. Without root, no tracer can attach afterwards.
-func protectMemory() error {
-	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return fmt.Errorf("protect the driver's memory: %w", err)
-	}
 	return nil
 }
 
@@ -212,10 +200,16 @@ func (t *slot) forkIsolated(start *driverpb.Start, c *child, attr *syscall.ProcA
 	for _, m := range start.GetMounts() {
 		allowed = append(allowed, m.GetSource())
 	}
-	return t.withLandlock(c, allowed, func() error {
-		if err := c.workDir.CopyFiles(c.dir); err != nil { // a work_dir may be hidden
+	rules, err := newRuleset(t.session.driver.isolation.Hidden, allowed)
+	if err != nil {
+		return fmt.Errorf("create a Landlock ruleset: %w", err)
+	}
+	defer closeFD(rules.fd)
+	if len(c.workDir.Files) > 0 { // a work_dir may be hidden
+		if err := rules.do(func() error { return c.workDir.CopyFiles(c.dir) }); err != nil {
 			return err
 		}
-		return fork()
-	})
+	}
+	c.landlock = &rules
+	return fork()
 }

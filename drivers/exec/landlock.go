@@ -13,7 +13,6 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/mount"
-	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -118,39 +117,16 @@ func (r ruleset) grant(path string) error {
 	return nil
 }
 
-// withLandlock calls fork on a new thread that cannot reach the hidden paths, except the allowed ones. A thread cannot leave a ruleset,
-// and its exit would kill the program, so it stays until c is finished.
-func (t *slot) withLandlock(c *child, allowed []string, fork func() error) error {
-	if err := protectMemory(); err != nil {
-		return err
-	}
-	rules, err := newRuleset(t.session.driver.isolation.Hidden, allowed)
-	if err != nil {
-		return fmt.Errorf("create a Landlock ruleset: %w", err)
-	}
-	defer closeFD(rules.fd)
-	enter, leave := func() error { return nil }, func() error { return nil }
-	if t.group != nil { // in cgroup v1 the new thread takes the place of the slot's
-		enter, leave = t.group.Enter, t.group.Leave
-	}
-	if err := leave(); err != nil {
-		return err
-	}
-	forked, finished := make(chan error), make(chan struct{})
-	c.finished = finished
+// do calls f on a new thread that is under the ruleset. No program may be forked there: Landlock lets it read the memory of the threads
+// in its own domain, and this process has the secrets of all programs. So each program gets its domain from a loader.
+func (r *ruleset) do(f func() error) error {
+	result := make(chan error)
 	go mount.OffMainThread(func() {
-		localexec.ResetThread()
-		err := errors.Join(enter(), unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), landlock.LandlockRestrictSelf(rules.fd, 0))
+		err := errors.Join(unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), landlock.LandlockRestrictSelf(r.fd, 0))
 		if err == nil {
-			err = fork()
+			err = f()
 		}
-		_ = leave() // fails only if enter has
-		forked <- err
-		<-finished
+		result <- err
 	})
-	err = <-forked
-	if enter() != nil {
-		c.orphansLeft = true // the slot must end
-	}
-	return err
+	return <-result
 }

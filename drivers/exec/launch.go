@@ -47,9 +47,8 @@ type child struct {
 
 	environments     []string // linked into dir
 	toLoad           []loader.Mount
+	landlock         *ruleset    // that its loader enters; nil without Landlock
 	wasOpenedOutside func() bool // nil unless files are mounted
-
-	finished chan struct{} // releases the thread that forked it; nil if that is the slot's
 }
 
 // hasUncollectedFiles reports whether the program left files that nobody collects in its working directory. clean means that the
@@ -258,6 +257,12 @@ func (t *slot) forkChild(e *execution, c *child, cfg *config, files *filesystem,
 			c.dir = files.hostDir
 		}
 	}
+	if err != nil && c.pid != 0 { // its loader exits
+		_, _, _ = e.wait(c.pid)
+		if c.pidfd >= 0 {
+			closeFD(c.pidfd)
+		}
+	}
 	if err != nil || c.pidfd >= 0 {
 		return err
 	}
@@ -326,18 +331,20 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *localexec.Shell,
 	if err != nil {
 		return err
 	}
-	if err := c.tracing.begin(start, c.dir, len(c.toLoad) > 0, attr); err != nil {
+	hasLoader := len(c.toLoad) > 0 || c.landlock != nil
+	if err := c.tracing.begin(start, c.dir, hasLoader, attr); err != nil {
 		return err
 	}
 	argv := append([]string{cfg.Command}, cfg.Args...)
-	if len(c.toLoad) > 0 {
-		program, argv = loader.Path, loader.Command(c.toLoad, program, argv, attr)
+	if hasLoader {
+		err = c.forkLoader(program, argv, *attr)
+	} else {
+		c.pid, err = syscall.ForkExec(program, argv, attr)
 	}
-	c.pid, err = syscall.ForkExec(program, argv, attr)
-	if errors.Is(err, syscall.ENOEXEC) && isText(program, c.dir) { // shells run such scripts themselves
+	if c.pid == 0 && errors.Is(err, syscall.ENOEXEC) && isText(program, c.dir) { // shells run such scripts themselves
 		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)
 	}
-	if errors.Is(err, syscall.EACCES) {
+	if c.pid == 0 && errors.Is(err, syscall.EACCES) {
 		// The child enters its directory first, as the task's user. So without a program, only that can be denied.
 		if _, dirErr := syscall.ForkExec("", []string{""}, attr); errors.Is(dirErr, syscall.EACCES) {
 			hint := "give the user of its tasks access to it and its parents, or let `agent run` send the files, without -shared-fs"
@@ -351,6 +358,32 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *localexec.Shell,
 		return startError(cfg.Command, program, c.dir, attr.Sys.Credential != nil, err)
 	}
 	return nil
+}
+
+// forkLoader starts a program through a loader, and returns once that has executed it. After an error, c.pid may have to be reaped.
+func (c *child) forkLoader(program string, argv []string, attr syscall.ProcAttr) error {
+	var pipe [2]int
+	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC); err != nil {
+		return fmt.Errorf("create pipe: %w", err)
+	}
+	defer closeFD(pipe[0])
+	attr.Files = append(slices.Clip(attr.Files), uintptr(pipe[1]))
+	if c.landlock != nil {
+		attr.Files = append(attr.Files, uintptr(c.landlock.fd))
+	}
+	argv = loader.Command(c.toLoad, program, argv, &attr)
+	var err error
+	c.pid, err = syscall.ForkExec(loader.Path, argv, &attr)
+	closeFD(pipe[1])
+	for errno := make([]byte, 1); err == nil; {
+		switch n, readErr := unix.Read(pipe[0], errno); {
+		case n == 1:
+			return syscall.Errno(errno[0])
+		case !errors.Is(readErr, unix.EINTR):
+			return nil
+		}
+	}
+	return err
 }
 
 // beforeAttempt calls the caller's hook, if there is one.

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/drivers/exec/loader"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -80,7 +81,7 @@ func readHeader(program, dir string) []byte {
 
 // isText reports whether a program that the kernel cannot run is a script.
 func isText(program, dir string) bool {
-	return !bytes.ContainsFunc(readHeader(program, dir), func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1b", r) })
+	return loader.IsText(readHeader(program, dir))
 }
 
 // programError says that this node lacks a program or cannot execute it.

@@ -79,8 +79,7 @@ func (t *tracing) begin(start *driverpb.Start, dir string, hasLoader bool, attr 
 	if t == nil || t.err != nil {
 		return nil
 	}
-	if !t.thread.IsCurrent() { // under Landlock, each program has its own
-		t.settings = trace.Settings{}
+	if t.thread == nil {
 		if t.thread, t.err = t.tracer.Attach(); t.err != nil {
 			return nil
 		}

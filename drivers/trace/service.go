@@ -58,7 +58,7 @@ func (s *service) Attach(thread int, _ *bool) error {
 		runtime.LockOSThread() // only the thread that has attached may control its tracees
 		w, err := seize(thread)
 		if err != nil {
-			attached <- fmt.Errorf("the system does not allow ptrace: %w", err)
+			attached <- fmt.Errorf("the system forbids ptrace: %w", err)
 			return
 		}
 		s.mu.Lock()

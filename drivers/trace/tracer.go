@@ -41,7 +41,7 @@ type Settings struct {
 	Kind   Kind
 	// System has the system files count that the task reads. Connections has its trace note a TCP connection.
 	System, Connections bool
-	// HasLoader says that the first program is not the task's, and only mounts files for the second.
+	// HasLoader says that the first program is not the task's, and only prepares the process for the second.
 	HasLoader bool
 	// Private is the directory that Sheaf has made for the task, or "". HostPrivate is its path outside the task's mounts.
 	Private, HostPrivate string
@@ -126,7 +126,7 @@ func (t *Tracer) start() (*process, error) {
 	// In a session of its own, it gets no signals from the terminal. Stopped by Ctrl-Z, it would keep its tracees from stopping.
 	cmd := &exec.Cmd{Path: t.Binary, Args: []string{t.Binary, "plugin", ProcessName}, Env: []string{}, Dir: "/", Stdin: theirs,
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
-	// The calling thread may be in the cgroup, the mount namespace or the Landlock domain of a task, which the tracer must not inherit.
+	// The calling thread may be in the cgroup or the mount namespace of a task, which the tracer must not inherit.
 	var wait func() error
 	var started sync.WaitGroup
 	started.Go(func() { wait, err = proctree.StartHelper(cmd) })
@@ -167,9 +167,6 @@ func (t *Tracer) Close() {
 		t.process.stop()
 	}
 }
-
-// IsCurrent reports whether t is the calling thread. t may be nil.
-func (t *Thread) IsCurrent() bool { return t != nil && t.tid == unix.Gettid() }
 
 // IsOrphaned reports whether the tracer of a thread has exited, so that it cannot start any program. t may be nil.
 func (t *Thread) IsOrphaned() bool { return t != nil && t.process.hasExited() }

@@ -8,18 +8,16 @@ import (
 	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
-// TestResume: tasks of other users are traced. Under Landlock they are not, and give the same results with one warning.
+// TestResume: tasks of other users are traced, and so are those under Landlock.
 func TestResume(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		name     string
-		uid      int
-		edit     func(string) string
-		repeated string
-		warnings int
+		name string
+		uid  int
+		edit func(string) string
 	}{
-		{name: "users", repeated: "1 to run"},
-		{name: "landlock", uid: nobody, edit: hidingFiles, repeated: "2 to run", warnings: 1},
+		{name: "users"},
+		{name: "landlock", uid: nobody, edit: hidingFiles},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -31,19 +29,18 @@ func TestResume(t *testing.T) {
 			}
 			home := harness.TempDir(t)
 			env := slices.Concat(n.Env(), []string{"SHEAF_NAMESPACE=a", "HOME=" + home, "XDG_STATE_HOME=" + home})
-			resume := func(stdout, count string, warnings int) {
+			resume := func(stdout, count string) {
 				t.Helper()
 				r := harness.Command{Binary: "env", Env: env}.Run("-C", project, harness.Binary, "run", "-on", "cluster", "-resume",
 					"a", "b", "--", "sh", "task", "{}")
-				if r.Code != 0 || r.Stdout != stdout || !strings.Contains(r.Stderr, count) ||
-					strings.Count(r.Stderr, "warning:") != warnings || strings.Count(r.Stderr, "ran without a trace") != warnings {
-					t.Fatalf("got %+v, want stdout %q, %q and %d warnings about the trace", r, stdout, count, warnings)
+				if r.Code != 0 || r.Stdout != stdout || !strings.Contains(r.Stderr, count) || strings.Contains(r.Stderr, "warning:") {
+					t.Fatalf("got %+v, want stdout %q, %q and no warning", r, stdout, count)
 				}
 			}
-			resume("1\n2\n", "2 to run", c.warnings)
-			resume("1\n2\n", "0 to run", 0)
+			resume("1\n2\n", "2 to run")
+			resume("1\n2\n", "0 to run")
 			harness.WriteFile(t, project+"/x.sh", "echo 3\n")
-			resume("3\n2\n", c.repeated, c.warnings)
+			resume("3\n2\n", "1 to run")
 		})
 	}
 }

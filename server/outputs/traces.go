@@ -46,7 +46,7 @@ func (f *GapFinder) CheckTraces(ctx context.Context, all []*state.Run) (differen
 	replies := f.checkNodes(ctx, requests)
 	replies = append(replies, f.checkNodes(ctx, forwardTraces(replies, borrowed, job))...)
 	for _, reply := range replies {
-		if reply.Difference != "" {
+		if reply.DistrustGaps(&all[0].Job.Task); reply.Difference != "" {
 			return reply.Difference, nil
 		}
 		for _, id := range reply.Untraced {
@@ -120,6 +120,7 @@ func (f *GapFinder) CheckRegion(ctx context.Context, region string, runs []*stat
 	if err != nil {
 		return &wire.CheckTracesReply{Difference: "it cannot check its outputs: " + status.Convert(err).Message()}
 	}
+	reply.DistrustGaps(&runs[0].Job.Task)
 	return reply
 }
 

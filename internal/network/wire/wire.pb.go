@@ -7551,10 +7551,11 @@ type CheckTracesReply struct {
 	Untraced   []string               `protobuf:"bytes,2,rep,name=untraced,proto3" json:"untraced,omitempty"`     // the runs in which a task has succeeded without a trace
 	Returned   []*HostTrace           `protobuf:"bytes,3,rep,name=returned,proto3" json:"returned,omitempty"`
 	// From a region, in place of untraced. The home finds out whether the region would still run the same programs.
-	Images        []string `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`                            // the digests with which the shares have run
-	UntracedMs    int64    `protobuf:"varint,5,opt,name=untraced_ms,json=untracedMs,proto3" json:"untraced_ms,omitempty"` // when the oldest share without traces began, by the region's clock; 0 if there is none
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Images              []string `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`                                                         // the digests with which the shares have run
+	UntracedMs          int64    `protobuf:"varint,5,opt,name=untraced_ms,json=untracedMs,proto3" json:"untraced_ms,omitempty"`                              // when the oldest share without traces began, by the region's clock; 0 if there is none
+	TracesUnderLandlock bool     `protobuf:"varint,6,opt,name=traces_under_landlock,json=tracesUnderLandlock,proto3" json:"traces_under_landlock,omitempty"` // unlike 0.10.0
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *CheckTracesReply) Reset() {
@@ -7622,6 +7623,13 @@ func (x *CheckTracesReply) GetUntracedMs() int64 {
 	return 0
 }
 
+func (x *CheckTracesReply) GetTracesUnderLandlock() bool {
+	if x != nil {
+		return x.TracesUnderLandlock
+	}
+	return false
+}
+
 type ReadFileRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -7633,6 +7641,7 @@ type ReadFileRequest struct {
 	Length        uint64                 `protobuf:"varint,7,opt,name=length,proto3" json:"length,omitempty"`     // 0 means to the end
 	Describe      bool                   `protobuf:"varint,9,opt,name=describe,proto3" json:"describe,omitempty"` // describe the entire file in the first piece, even if only a part is requested
 	Suffix        uint64                 `protobuf:"varint,8,opt,name=suffix,proto3" json:"suffix,omitempty"`     // not 0: read the last suffix bytes instead of starting at offset
+	Verify        bool                   `protobuf:"varint,10,opt,name=verify,proto3" json:"verify,omitempty"`    // the reader of a range cannot check it, so the node first reads the entire file, unless it recently has
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7728,6 +7737,13 @@ func (x *ReadFileRequest) GetSuffix() uint64 {
 		return x.Suffix
 	}
 	return 0
+}
+
+func (x *ReadFileRequest) GetVerify() bool {
+	if x != nil {
+		return x.Verify
+	}
+	return false
 }
 
 type FilePiece struct {
@@ -10605,7 +10621,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x04skip\x18\x05 \x03(\v2\x19.sheaf.wire.v1.ExecutionsR\x04skip\"5\n" +
 	"\tHostTrace\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
-	"\x05trace\x18\x02 \x01(\fR\x05trace\"\xbd\x01\n" +
+	"\x05trace\x18\x02 \x01(\fR\x05trace\"\xf1\x01\n" +
 	"\x10CheckTracesReply\x12\x1e\n" +
 	"\n" +
 	"difference\x18\x01 \x01(\tR\n" +
@@ -10614,7 +10630,8 @@ const file_wire_proto_rawDesc = "" +
 	"\breturned\x18\x03 \x03(\v2\x18.sheaf.wire.v1.HostTraceR\breturned\x12\x16\n" +
 	"\x06images\x18\x04 \x03(\tR\x06images\x12\x1f\n" +
 	"\vuntraced_ms\x18\x05 \x01(\x03R\n" +
-	"untracedMs\"\xeb\x01\n" +
+	"untracedMs\x122\n" +
+	"\x15traces_under_landlock\x18\x06 \x01(\bR\x13tracesUnderLandlock\"\x83\x02\n" +
 	"\x0fReadFileRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
@@ -10624,7 +10641,9 @@ const file_wire_proto_rawDesc = "" +
 	"\x06offset\x18\x06 \x01(\x04R\x06offset\x12\x16\n" +
 	"\x06length\x18\a \x01(\x04R\x06length\x12\x1a\n" +
 	"\bdescribe\x18\t \x01(\bR\bdescribe\x12\x16\n" +
-	"\x06suffix\x18\b \x01(\x04R\x06suffix\"K\n" +
+	"\x06suffix\x18\b \x01(\x04R\x06suffix\x12\x16\n" +
+	"\x06verify\x18\n" +
+	" \x01(\bR\x06verify\"K\n" +
 	"\tFilePiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x16\n" +

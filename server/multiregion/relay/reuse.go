@@ -14,7 +14,7 @@ import (
 // CheckTraces implements wire.NodesServer. It tells a home whether the outputs of some shares depend on anything that has changed in this
 // region since: a secret, or a file of the nodes.
 func (r *Region) CheckTraces(ctx context.Context, req *wire.CheckTracesRequest) (*wire.CheckTracesReply, error) {
-	reply, snap := &wire.CheckTracesReply{}, r.Snapshot()
+	reply, snap := &wire.CheckTracesReply{TracesUnderLandlock: true}, r.Snapshot()
 	var shares []*state.Run
 	for _, id := range req.Runs {
 		_, share, err := r.lookupShare(ctx, id)
