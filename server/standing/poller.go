@@ -66,6 +66,7 @@ type polledJob struct {
 	request     *chain.Request           // of its latest plan; nil if that watches nothing
 	updated     time.Time                // when a changed version was submitted to this leader
 	node        sheaf.NodeID             // listed the inputs last; on another node, files may have other times
+	replies     map[string]nodeReplies   // the last of each node, if all list the inputs; by the names of those
 	cursor      chain.Cursor             // of its latest plan
 	problems    map[string]*sliceProblem // by the key of the slice
 	corrections corrections
@@ -99,7 +100,7 @@ func (p *Poller) put(x *state.Standing, submitted bool) {
 		p.jobs[key] = &polledJob{Job: trigger.New(x, job, submitted, time.Now()), key: key}
 	default:
 		j.Update(x, job)
-		j.node, j.updated, j.problems = "", time.Now(), nil
+		j.node, j.replies, j.updated, j.problems = "", nil, time.Now(), nil
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -172,16 +173,26 @@ func (p *Poller) SurveyForRegion(ctx context.Context, job *sheaf.Job, req *wire.
 	return p.surveyLocal(ctx, job, &wire.SurveyRequest{JobJson: req.JobJson, Inputs: req.Inputs}, nil, &polledJob{})
 }
 
-// surveyLocal sends req to a node of this region, with permission to read the results of the runs in reads.
+// surveyLocal has the nodes of this region that must do so answer req, with permission to read the results of the runs in reads.
 func (p *Poller) surveyLocal(
 	ctx context.Context, job *sheaf.Job, req *wire.SurveyRequest, reads []sheaf.RunID, j *polledJob,
 ) (*wire.SurveyReply, error) {
+	if nodes := ownCopies(p.Snapshot(), job, req.Inputs); len(nodes) > 0 {
+		return p.surveyEach(ctx, nodes, job, req, reads, j)
+	}
 	n, err := p.pickNode(job, j)
 	if err != nil {
 		return nil, err
 	}
+	return p.surveyNode(ctx, &n.Node, job, req, reads)
+}
+
+func (p *Poller) surveyNode(
+	ctx context.Context, n *sheaf.Node, job *sheaf.Job, req *wire.SurveyRequest, reads []sheaf.RunID,
+) (*wire.SurveyReply, error) {
+	req = proto.CloneOf(req)
 	for _, run := range state.Granted(job, reads) {
-		req.Reads, req.Grants = append(req.Reads, string(run)), append(req.Grants, p.cluster.Grant(&n.Node, run))
+		req.Reads, req.Grants = append(req.Reads, string(run)), append(req.Grants, p.cluster.Grant(n, run))
 	}
 	conn, err := p.cluster.Node(n.ID)
 	if err != nil {
