@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/scratch"
 	"github.com/sheaf-run/agent/client/serve"
 	"github.com/sheaf-run/agent/client/statedb"
@@ -37,7 +38,10 @@ type Client struct {
 	state   *statedb.DB
 
 	nodeSources []sheaf.NodeSource // advertised to the servers; set before the first session
-	lastSession uint64             // as recorded in the data directory; 0 if it is not
+	lastSession uint64             // 0 if the data directory had none
+
+	recordMu        sync.Mutex // see recordSession
+	recordedSession uint64
 
 	nodes serve.Nodes
 	ran   atomic.Bool
@@ -95,8 +99,8 @@ func (c *Client) open() error {
 		return err
 	}
 	if c.lastSession != 0 {
-		if err := c.writeMarker(); err != nil {
-			return err
+		if err := c.writeMarker(c.lastSession); err != nil && !uplink.IsNoSpace(err) { // see [handler.Registered]
+			return fmt.Errorf("record the number of the session: %w", err)
 		}
 	}
 	id, err := c.state.Value(nodeKey)
@@ -142,11 +146,15 @@ func (c *Client) scratchDir() string { return filepath.Join(c.dir, "tmp") }
 // clearScratch removes the files of a killed agent. The state database is open by now, so nobody else uses the
 // directory.
 func (c *Client) clearScratch() error {
-	if err := rmtree.Tree(c.scratchDir()); err != nil {
-		return fmt.Errorf("clear the directory of temporary files: %w", err)
-	}
-	if err := os.Mkdir(c.scratchDir(), 0o711); err != nil {
+	if err := os.MkdirAll(c.scratchDir(), 0o711); err != nil {
 		return fmt.Errorf("create the directory of temporary files: %w", err)
+	}
+	entries, err := os.ReadDir(c.scratchDir()) // a full disk would not give the directory back
+	for _, e := range entries {
+		err = errors.Join(err, rmtree.Tree(filepath.Join(c.scratchDir(), e.Name())))
+	}
+	if err != nil {
+		return fmt.Errorf("clear the directory of temporary files: %w", err)
 	}
 	return nil
 }

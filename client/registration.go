@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/statedb"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -66,7 +67,8 @@ func (h *handler) describe() ([]byte, error) {
 }
 
 // Registered records the cluster's ID and the session's number. A node never changes its cluster: its data
-// belongs to runs of the old one.
+// belongs to runs of the old one. If the disk is full, it joins all the same, because it may have the only copies of results. It then
+// takes no work until it has recorded the number.
 func (h *handler) Registered(r *wire.RegisterResponse) error {
 	c := h.client
 	old, id := c.Cluster(), r.GetClusterId()
@@ -74,12 +76,11 @@ func (h *handler) Registered(r *wire.RegisterResponse) error {
 		return sheaf.Conflict.Errorf("the data directory %s belongs to cluster %s, and the servers are of cluster %s", c.dir, old, id).
 			WithHint("use the servers of its cluster, or an empty data directory")
 	}
-	values := map[string]string{clusterKey: id, sessionKey: strconv.FormatUint(r.GetSession(), 10), adoptedKey: ""}
-	if err := c.state.SetValues(values); err != nil {
-		return fmt.Errorf("record the number of the session: %w", err)
-	}
 	c.lastSession = r.GetSession()
-	if err := c.writeMarker(); err != nil {
+	record := func() error { return c.recordSession(id, r.GetSession()) }
+	if err := record(); uplink.IsNoSpace(err) && old != "" {
+		h.RejectUntil(err, record)
+	} else if err != nil {
 		return err
 	}
 	if c.cfg.Joined != nil {
@@ -88,15 +89,30 @@ func (h *handler) Registered(r *wire.RegisterResponse) error {
 	return nil
 }
 
+// recordSession stores the number of a session, unless it has stored a later one. After an error the marker is gone, so that the next
+// start does not take the directory for an older copy.
+func (c *Client) recordSession(cluster string, number uint64) error {
+	c.recordMu.Lock()
+	defer c.recordMu.Unlock()
+	c.recordedSession = max(c.recordedSession, number)
+	text := strconv.FormatUint(c.recordedSession, 10)
+	err := c.state.SetValues(map[string]string{clusterKey: cluster, sessionKey: text, adoptedKey: ""})
+	if err == nil {
+		err = c.writeMarker(c.recordedSession)
+	}
+	if err != nil {
+		_ = os.Remove(c.markerPath()) // it may be missing
+		return fmt.Errorf("record the number of the session: %w", err)
+	}
+	return nil
+}
+
 // markerPath is the path of a file that repeats the number of the last session. Older agents do not record the number, but clear
 // this directory when they start. So a missing file means that the recorded number is stale.
 func (c *Client) markerPath() string { return filepath.Join(c.scratchDir(), sessionKey) }
 
-func (c *Client) writeMarker() error {
-	if err := c.disk.WriteFile(c.markerPath(), []byte(strconv.FormatUint(c.lastSession, 10))); err != nil {
-		return fmt.Errorf("record the number of the session: %w", err)
-	}
-	return nil
+func (c *Client) writeMarker(session uint64) error {
+	return c.disk.WriteFile(c.markerPath(), []byte(strconv.FormatUint(session, 10)))
 }
 
 // loadLastSession reads the number of the last session. It stays 0 if the data directory has no current one.

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/client/setup"
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/client/swarm"
 	"github.com/sheaf-run/agent/data/cache"
 
@@ -124,7 +125,8 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 	}
 	p.devices = c.deviceReader()
 	inventory := p.devices.Read(ctx)
-	resultReader := &results.Reader{Node: c.id, Peer: p.peers.node, Stores: p.store.Run, Logger: c.cfg.Logger}
+	files := &stored.Files{Run: p.store.Run}
+	resultReader := &results.Reader{Node: c.id, Peer: p.peers.node, Files: files, Logger: c.cfg.Logger}
 	swarmPeer := &swarm.Peer{}
 	if c.cfg.Transient == nil { // others cannot reach a transient client
 		resultReader.Swarm = swarmPeer
@@ -171,6 +173,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		Dir:           c.dir,
 		TempDir:       c.scratchDir(),
 		Store:         p.store,
+		Files:         files,
 		State:         c.state,
 		Spaces:        spaces,
 		Space:         p.space,
@@ -204,7 +207,9 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 	})
 	p.executor.Link.Attach(p.session)
 	resultReader.Leader, p.peers.leader = p.session.Leader, p.session.LeaderAddress
+	files.Report, resultReader.ReportResult = p.executor.Auditor.ReportMissing, p.executor.Auditor.ReportMissingResult
 	p.source = serve.Source{
+		Files:               files,
 		Node:                c.id,
 		Store:               p.store,
 		Sources:             sources,

@@ -190,13 +190,12 @@ func (s *jobSorter) checkOutput(b jobBlock, dep dependency, producer *sheaf.Job)
 // localDefaults replaces the defaults of a cluster with those of a shell: see [Options.Local].
 func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
 	if !isSet("reuse") && j.Type == sheaf.JobBatch && j.Multiregion == nil {
-		if j.Reuse = true; j.Meta == nil {
-			j.Meta = map[string]string{}
-		}
-		j.Meta[sheaf.DefaultReuseMeta] = "true"
+		j.Reuse = true
+		markDefault(j, sheaf.DefaultReuseMeta)
 	}
 	if !isSet("retry.attempts") {
 		j.Retry.Attempts = 1
+		markDefault(j, sheaf.DefaultAttemptsMeta)
 	}
 	localResources("task.resources.", &j.Task, func(path string) bool {
 		return isSet(path) || path == memoryPath && j.Retry.MaxMemory > 0 // only a limit can grow
@@ -207,6 +206,13 @@ func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
 		localResources("reduce.task.resources.", &j.Reduce.Task, isSet)
 	}
 	SettleUnstated(j)
+}
+
+func markDefault(j *sheaf.Job, key string) {
+	if j.Meta == nil {
+		j.Meta = map[string]string{}
+	}
+	j.Meta[key] = "true"
 }
 
 func localResources(prefix string, t *sheaf.Task, isSet func(path string) bool) {

@@ -301,6 +301,9 @@ type Notify struct {
 // which makes it run again. A job that states reuse has decided that for itself.
 const DefaultReuseMeta = "sheaf.default_reuse"
 
+// DefaultAttemptsMeta is in the meta of a job that has one attempt although it does not state that.
+const DefaultAttemptsMeta = "sheaf.default_attempts"
+
 // SoftwareArgument returns "conda" or "python" if the job has one of them, or "".
 func (j *Job) SoftwareArgument() string {
 	switch {

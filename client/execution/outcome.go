@@ -26,7 +26,9 @@ func fillResult(e *Execution, x *driverpb.Exited, r *Result) {
 	}
 	restartsUntraced := x.TraceAbort != "" && x.Error == "" && e.Stop == StopNone
 	killedButWanted := e.Stop == StopKilled && (e.Run.Checkpoint || e.Run.finished) // for its checkpoint or its time
-	if restartsUntraced || e.Stop == StopEvicted || killedButWanted {
+	restartsWithCopies := x.LostGroup && e.Run.MayRepeat && e.Stop == StopNone && !x.OutOfMemory &&
+		!slices.Contains(e.Run.OnExit, int(x.ExitCode))
+	if restartsUntraced || restartsWithCopies || e.Stop == StopEvicted || killedButWanted {
 		r.evict(e)
 		return
 	}

@@ -28,6 +28,7 @@ type Spec struct {
 	Checkpoint  bool          // its tasks save checkpoints, also when they are killed: their run may be retried
 	Slots       bool          // its tasks get the number of their slot
 	SameProgram bool          // all its tasks start one program, and other nodes may have it
+	MayRepeat   bool          // its only attempt is a default, so that a task which may have failed for its mounts runs again with copies
 	FirstStage  sheaf.RunID   // of a downstream run: the run whose split has made its partitions
 	Depth       int           // and the number of stages before it
 	Limits      sheaf.Resources

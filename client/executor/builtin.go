@@ -105,7 +105,7 @@ func (b *builtins) newMerge(x *execution.Execution) *merge.Merge {
 		Node: b.link.Node(), Job: d.job, Dir: b.cfg.TempDir, Store: d.store, Stores: b.cfg.Store.Run,
 		Leader: b.link.Leader, Peer: b.cfg.Peer, Destinations: b.cfg.Destinations.For(d.job.Namespace),
 		Cache: b.cfg.Cache, CacheBytes: min(b.cfg.CacheBytes/2, b.cfg.Space.Capacity()/4),
-		Logger: b.loop.Log, ReportMissing: b.auditor.ReportMissing,
+		Logger: b.loop.Log, ReportMissing: b.auditor.ReportMissing, Files: b.cfg.Files,
 	}
 }
 
@@ -115,7 +115,7 @@ func (b *builtins) ended(x *execution.Execution, err error) {
 		return
 	}
 	b.loop.Log.Warn("execution failed", "execution", x.ID, "error", err)
-	b.loop.Core.BuiltinFailed(x, sheaf.OutcomeFailed, builtinFailure(x, err), withHint(err), b.loop.Now)
+	b.loop.Core.BuiltinFailed(x, outcomeOf(err), builtinFailure(x, err), withHint(err), b.loop.Now)
 }
 
 // builtinFailure returns the kind of a failure. The servers retry only FailDriver; a person must correct the others.

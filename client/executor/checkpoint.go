@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/executor/uplink"
+	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output"
@@ -81,7 +82,7 @@ func (r checkpointRestorer) restore(ctx context.Context, space *sandbox.Space) (
 			break
 		}
 	}
-	return checkpointOrigin{}, fmt.Errorf("its checkpoint cannot be read: %w", err)
+	return checkpointOrigin{}, results.Unreachable(fmt.Errorf("its checkpoint cannot be read: %w", err))
 }
 
 // isMissingOrCorrupt reports whether retrying a read, from the local store or from another node, is pointless.

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/client/setup"
 	"github.com/sheaf-run/agent/client/statedb"
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/client/users"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
@@ -43,6 +44,7 @@ type Config struct {
 	Dir          string // the client's
 	TempDir      string // for spools
 	Store        *store.Store
+	Files        *stored.Files // reads from Store
 	State        *statedb.DB
 	Spaces       *sandbox.Root
 	Secrets      *secret.Files

@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"fmt"
 	"strings"
 	"syscall"
 	"time"
@@ -51,7 +50,7 @@ func (h *exitHandler) handle(ev *driverpb.Exited) {
 	runState(x.Run).tracing.noteExit(x, ev)
 	h.logs.end(x, func() {
 		h.loop.Core.Exited(ev)
-		describeFailure(x)
+		describeFailure(x, ev)
 	})
 }
 
@@ -61,7 +60,7 @@ func (h *exitHandler) lose(x *execution.Execution, reason string) {
 }
 
 // describeFailure masks secrets in the message of a result, and adds the last lines of stderr if it is a failure.
-func describeFailure(x *execution.Execution) {
+func describeFailure(x *execution.Execution, ev *driverpb.Exited) {
 	if x.Result == nil || x.Result.Text == nil {
 		return
 	}
@@ -69,10 +68,15 @@ func describeFailure(x *execution.Execution) {
 	text.Message = runState(x.Run).secrets.set.Mask(text.Message)
 	t := findTask(x)
 	if t != nil && t.log.store != nil && x.Result.Outcome != sheaf.OutcomeSucceeded {
-		line, stderr := runState(x.Run).task.FailedLine(string(t.log.store.Tail(true, execution.MaxStderr)))
-		text.Stderr = execution.LastLines([]byte(runState(x.Run).traps().Join(stderr)))
-		if line > 0 && x.Result.Failure == sheaf.FailExit {
-			text.Message += fmt.Sprintf(" at line %d of shell", line)
+		failure := runState(x.Run).task.Explain(text.Message, int(ev.GetExitCode()), string(t.log.store.Tail(true, execution.MaxStderr)))
+		text.Stderr = execution.LastLines([]byte(runState(x.Run).traps().Join(failure.Stderr)))
+		if x.Result.Failure == sheaf.FailExit {
+			if text.Message = failure.Cause; failure.Hint != "" { // the last line of stderr follows
+				text.Message += " (" + failure.Hint + ")"
+			}
+		}
+		if d := runState(x.Run); ev.GetInNamespace() && x.Result.Failure == sheaf.FailExit && d.job.Retry.Attempts == 1 && !d.spec.GetShare() {
+			text.Message += " (its large inputs were mounted; with retry { attempts = 2 }, a second attempt would get copies)"
 		}
 		if hitReadOnlyRoot(x, text.Stderr) {
 			text.Message += readOnlyHint(&runState(x.Run).job.Task)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
@@ -30,9 +29,9 @@ func (c *collection) checkResultKept() *collectError {
 	case c.wroteInputs:
 		return &collectError{sheaf.FailOutput, "the task has written within an input, which is discarded, and nothing to its outputs: " +
 			"write to " + outputPath(job) + " instead"}
-	case job.Task.IsShell() && !c.inWorker && !c.isClean && len(c.files) == 0 && !namesOutput(job):
+	case job.Task.IsShell() && !c.inWorker && !c.isClean && !mayFindNothing(job, c.files):
 		return &collectError{sheaf.FailOutput, "the task has left files in its working directory, which is discarded, and nothing in its " +
-			"outputs: write to " + outputPath(job) + " instead"}
+			"outputs: write to " + outputPath(job) + " instead, or set allow_empty = true in that output"}
 	}
 	return nil
 }
@@ -54,11 +53,17 @@ func outputPath(job *sheaf.Job) string {
 	return "$SHEAF_OUTPUT_" + sheaf.VariableName(job.Outputs[0].Name) + "/NAME"
 }
 
-// namesOutput reports whether the script of a shell, or one of its variables, may write to an output.
-func namesOutput(job *sheaf.Job) bool {
+// mayFindNothing reports whether a shell may leave its outputs empty on purpose: the job says so, or the task knows where to write. It
+// does if its script, one of its variables or one of the files that it gets names an output.
+func mayFindNothing(job *sheaf.Job, files []sheaf.JobFile) bool {
 	text := shellscript.WithoutPrelude(fmt.Sprint(job.Task.Config["args"].([]any)[1])) + fmt.Sprint(job.Task.Env)
-	return strings.Contains(text, "SHEAF_OUTPUT_") || slices.ContainsFunc(job.Outputs, func(o sheaf.Output) bool {
-		asWord := regexp.MustCompile(`(^|[^\w.]|-\w)` + regexp.QuoteMeta(o.Name) + `($|[^\w.-])`) // not total.txt for total
-		return o.Path == sheaf.WorkingDir || asWord.MatchString(text) || strings.Contains(text, o.Path+"/")
+	return slices.ContainsFunc(job.Outputs, func(o sheaf.Output) bool {
+		name := regexp.QuoteMeta(o.Name)
+		asPath := `SHEAF_OUTPUT_|` + regexp.QuoteMeta(o.Path+"/")
+		inShell := regexp.MustCompile(asPath + `|(^|[^\w.]|-\w)` + name + `($|[^\w.-])`) // not total.txt for total
+		// Other languages have variables with such names, as in `out = open(…)` and `as out:`.
+		inFile := regexp.MustCompile(asPath + `|(?m)(^|[^\w.]|-\w)` + name + `(["'/;]|\s*$| +[^ =<])`)
+		return o.AllowEmpty || o.Path == sheaf.WorkingDir || inShell.MatchString(text) ||
+			slices.ContainsFunc(files, func(f sheaf.JobFile) bool { return inFile.Match(f.Data) })
 	})
 }

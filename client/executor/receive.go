@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/session"
 	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,6 +32,21 @@ func (e *Executor) Hello(ctx context.Context, number uint64, out *session.Outbox
 		e.Link.Open(out, number)
 	})
 	return hello, err
+}
+
+// RejectUntil makes the node take no work because of an error, until a write that has failed succeeds.
+func (e *Executor) RejectUntil(cause error, write func() error) {
+	e.loop.Post(func() {
+		e.Link.Reject(cause)
+		e.loop.Go(func() {
+			for wait.Sleep(e.loop.Context(), uplink.NoSpaceDelay) == nil {
+				if write() == nil {
+					e.loop.Post(e.Link.Accept)
+					return
+				}
+			}
+		})
+	})
 }
 
 // Closed discards a stream that has ended.

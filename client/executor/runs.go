@@ -176,6 +176,7 @@ func (d *runData) coreSpec() execution.Spec {
 	s.FirstStage, s.Depth = sheaf.RunID(spec.GetFirstStage()), int(spec.GetDepth())
 	s.Slots = sheaf.RefersTo(&job.Task, workdir.SlotReference)
 	s.SameProgram = job.Meta[localexec.SameProgramMeta] != ""
+	s.MayRepeat = job.Meta[sheaf.DefaultAttemptsMeta] != ""
 	hasFiles := len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task)
 	s.Stages = hasFiles || s.Checkpoint || job.Task.HasWritableRoot() || job.Task.IsShellInImage() || d.task.RecordsFailures()
 	s.SyncsOut = job.Meta[shareddir.OutMeta] != ""

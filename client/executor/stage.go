@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
@@ -96,8 +97,12 @@ func (s *stager) stage(x *execution.Execution) {
 	}
 	wanted := expectedBytes(x)
 	mayGetMore := !s.cfg.HasShell && !s.cfg.Transient
+	hasPeers := mayGetMore
 	create := func() {
 		space, restored, err := s.create(ctx, req, job.Task.Checkpoint)
+		for i := 0; i < maxDamagedCopies && errors.Is(err, stored.ErrDamaged); i++ { // now the other holder is read
+			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
+		}
 		if uplink.IsNoSpace(err) && s.cfg.Space.Reclaim(math.MaxInt64) > 0 {
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
 		}
@@ -120,10 +125,10 @@ func (s *stager) stage(x *execution.Execution) {
 				s.loop.Fail(err)
 			case errors.Is(err, sandbox.ErrOutputs):
 				s.loop.Core.StageFailed(x, sheaf.OutcomeFailed, sheaf.FailOutput, withHint(err))
-			case errors.Is(err, results.ErrHomeUnreachable): // a cut link must not use up the attempts of the task
+			case uplink.IsNoSpace(err) && hasPeers: // another node may have the space
 				s.loop.Core.StageFailed(x, sheaf.OutcomeLost, sheaf.FailStage, withHint(err))
 			default:
-				s.loop.Core.StageFailed(x, sheaf.OutcomeFailed, sheaf.FailStage, withHint(err))
+				s.loop.Core.StageFailed(x, outcomeOf(err), sheaf.FailStage, withHint(err))
 			}
 		})
 	}
@@ -137,6 +142,18 @@ func (s *stager) stage(x *execution.Execution) {
 			create()
 		})
 	})
+}
+
+// maxDamagedCopies is how many damaged inputs one staging gets past. Each is found only once it has been read to its end.
+const maxDamagedCopies = 64
+
+// outcomeOf returns how an execution ends that could not read its inputs. A fault of the cluster says nothing about the task, and must not
+// use up its attempts.
+func outcomeOf(err error) sheaf.Outcome {
+	if errors.Is(err, results.ErrUnreachable) || errors.Is(err, stored.ErrDamaged) {
+		return sheaf.OutcomeLost
+	}
+	return sheaf.OutcomeFailed
 }
 
 // expectedBytes returns how much the running executions of a run may still write, as far as that is known.

@@ -1,10 +1,17 @@
 package merge
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"io"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/sheaf-run/agent/client/results"
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
@@ -41,18 +48,15 @@ func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offse
 }
 
 func (m *Merge) openOnNode(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
-	name := cmp.Or(p.Path, f.Path)
 	run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
+	req := &wire.ReadFileRequest{Run: string(run), Partition: uint32(sourcePartition), Attempt: p.Attempt, Output: f.Output,
+		Path: []byte(cmp.Or(p.Path, f.Path)), Offset: uint64(offset), Length: uint64(length)}
 	if p.Node == m.Node {
-		st, err := m.store(run)
+		r, err := m.Files.Open(req)
 		if err != nil {
 			return nil, err
 		}
-		r, err := st.OpenFile(store.Key{Partition: sourcePartition, Attempt: p.Attempt}, f.Output, name, offset, length)
-		if sheaf.ClassOf(err) == sheaf.NotFound {
-			m.ReportMissing(run, sourcePartition, p.Attempt, "a file of its output is gone")
-		}
-		return r, err
+		return r, nil
 	}
 	token, err := m.token(ctx, run, p.Partition)
 	if err != nil {
@@ -61,23 +65,39 @@ func (m *Merge) openOnNode(ctx context.Context, f *sheaf.File, p sheaf.Part, off
 	peer, done, err := m.Peer(p.Node)
 	if err != nil {
 		m.observe(ctx, p.Node, err)
-		return nil, err
+		return nil, results.Unreachable(err)
 	}
 	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, token))
-	stream, err := peer.ReadFile(ctx,
-		&wire.ReadFileRequest{Run: string(run), Partition: uint32(sourcePartition), Attempt: p.Attempt, Output: f.Output,
-			Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
+	stream, err := peer.ReadFile(ctx, req)
+	var first *wire.FilePiece
+	if err == nil { // it shows whether the node has the file
+		first, err = stream.Recv()
+	}
+	if errors.Is(err, io.EOF) {
+		first, err = &wire.FilePiece{}, nil
+	}
 	m.observe(ctx, p.Node, err)
 	if err != nil {
 		cancel()
 		done()
-		return nil, err
+		return nil, readError(err)
 	}
-	content := wire.NewDataReader(func() ([]byte, error) {
+	rest := wire.NewDataReader(func() ([]byte, error) {
 		piece, err := stream.Recv()
-		return piece.GetData(), err
+		return piece.GetData(), readError(err)
 	})
-	return &remoteFile{Reader: content, release: func() { cancel(); done() }}, nil
+	return &remoteFile{Reader: io.MultiReader(bytes.NewReader(first.GetData()), rest), release: func() { cancel(); done() }}, nil
+}
+
+// readError marks the errors of a holder that are no fault of the reader.
+func readError(err error) error {
+	switch {
+	case stored.IsDamageStatus(err):
+		return stored.Damaged(err)
+	case status.Code(err) == codes.Unavailable:
+		return results.Unreachable(err)
+	}
+	return err
 }
 
 // remoteFile reads a file from another node.

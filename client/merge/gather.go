@@ -12,6 +12,7 @@ import (
 	"math"
 	"os"
 
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/data/output/merge"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -40,6 +41,10 @@ func (m *Merge) Gather(ctx context.Context, dir string) error {
 	}
 	_, err = result.Write(ctx, dir, result.Source{
 		Run: m.Run, Manifest: spool, SHA256: hex.EncodeToString(sum.SHA256[:]),
+		OnCorrupt: func(ctx context.Context, f sheaf.File, p sheaf.Part) error {
+			m.verify(ctx, &f, p)
+			return stored.ErrDamaged
+		},
 		Fetch: func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
 			if !m.Job.Reuse || !sheaf.IsRegionNode(p.Node) || p.Size == 0 || !m.takeCacheBytes(p.Size) {
 				return m.openAt(ctx, &f, p, offset)
@@ -48,6 +53,14 @@ func (m *Merge) Gather(ctx context.Context, dir string) error {
 		},
 	})
 	return err
+}
+
+// verify has the holder of a partition's file read all of it, so that it reports one that is corrupt.
+func (m *Merge) verify(ctx context.Context, f *sheaf.File, p sheaf.Part) {
+	if r, err := m.openFile(ctx, f, p, 0, 0); err == nil {
+		_, _ = io.Copy(io.Discard, r) // fails if the file is corrupt
+		_ = r.Close()
+	}
 }
 
 // takeCacheBytes reports whether CacheBytes has space for another file.

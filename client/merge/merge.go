@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/data/output/merge"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
@@ -46,7 +47,8 @@ type Merge struct {
 	// Leader waits for the servers' leader and the session's number there.
 	Leader func(ctx context.Context) (wire.ServersClient, uint64, error)
 	// Peer connects to the service of another node.
-	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
+	Peer  func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
+	Files *stored.Files // reads the local outputs
 	// ReportMissing reports to the servers that a local output is missing or corrupt.
 	ReportMissing func(run sheaf.RunID, partition int, attempt uint32, reason string)
 	// Cache keeps the files of other regions for the reduce of the next run, up to CacheBytes.

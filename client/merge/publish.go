@@ -139,12 +139,7 @@ func (m *Merge) write(ctx context.Context, dest publish.Destination, head *wire.
 		Missing: head.GetMissing(), Submitted: submitted, Params: m.Job.Params(), Manifest: manifest, Open: m.open, Dir: m.Dir,
 		Holders: holders, Node: m.Node, Copy: m.copyObject, IsDirect: m.Job.Publish.Direct,
 		Outputs: m.Job.PublishedOutputs(), MakeFolders: m.Job.Publish.IsSelective(),
-		OnCorrupt: func(p sheaf.Part, reason string) {
-			if p.Node == m.Node {
-				run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
-				m.ReportMissing(run, sourcePartition, p.Attempt, reason)
-			}
-		},
+		OnCorrupt: func(f *sheaf.File, p sheaf.Part) { m.verify(ctx, f, p) },
 	})
 	if err != nil {
 		return nil, fmt.Errorf("publish to %s: %w", m.Job.Publish.To, err)

@@ -17,7 +17,7 @@ import (
 
 	"crypto/sha256"
 
-	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -67,6 +67,13 @@ func hasEvenColumns(outs *wire.Outputs) bool {
 type pageCache struct {
 	mu   sync.Mutex
 	list []page // the newest last
+}
+
+// clear forgets all locations, one of which is about to change.
+func (c *pageCache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = nil
 }
 
 // locate returns the location of a partition's output. With refresh it queries the servers even if the location is cached.
@@ -146,15 +153,45 @@ func (x *result) locateInPage(p page, partition int) (location, error) {
 	return loc, nil
 }
 
-// open reads a part of a merged file from an offset on.
+// open reads a part of a merged file from an offset on. Its reader verifies a whole part, and the holder any other range.
 func (x *result) open(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
-	var whole *wire.WholePart
 	if offset == 0 && length == 0 {
-		whole = &wire.WholePart{Sha256: p.SHA256}
+		return x.openPart(ctx, fileRange{file: f, part: p, whole: &wire.WholePart{Sha256: p.SHA256}})
 	}
-	return p.Open(offset, length, func(offset, length int64) (io.ReadCloser, error) {
-		return x.openFile(ctx, fileRange{f, p, offset, length, whole})
+	return x.openPart(ctx, fileRange{file: f, part: p, offset: offset, length: length, verifies: true})
+}
+
+// openBlock is like open for a reader that verifies all blocks together.
+func (x *result) openBlock(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
+	return x.openPart(ctx, fileRange{file: f, part: p, offset: offset, length: length})
+}
+
+// openPart is openFile for a range that is counted from the start of the part.
+func (x *result) openPart(ctx context.Context, want fileRange) (io.ReadCloser, error) {
+	return want.part.Open(want.offset, want.length, func(offset, length int64) (io.ReadCloser, error) {
+		want.offset, want.length = offset, length
+		return x.openFile(ctx, want)
 	})
+}
+
+// corrupt returns the error for a part that differs from its digest, once its holder has looked.
+func (x *result) corrupt(ctx context.Context, f *sheaf.File, p sheaf.Part) error {
+	x.verify(ctx, f, p)
+	return stored.Damaged(
+		sheaf.Unavailable.Errorf("%q is corrupt: the output of partition %d differs from the committed one", f.Path, p.Partition))
+}
+
+// verify has the holder of a partition's file read all of it, so that it reports one that is missing or corrupt.
+func (x *result) verify(ctx context.Context, f *sheaf.File, p sheaf.Part) {
+	loc, err := x.locate(ctx, p.Partition, false)
+	if err != nil {
+		return
+	}
+	if r, err := x.read(ctx, loc, fileRange{file: f, part: p, verifies: true}); err == nil {
+		_, _ = io.Copy(io.Discard, r) // fails if the file is corrupt
+		_ = r.Close()
+	}
+	x.pages.clear()
 }
 
 // fileRange is a range of a partition's file. Length 0 reaches to its end.
@@ -163,6 +200,7 @@ type fileRange struct {
 	part           sheaf.Part
 	offset, length int64
 	whole          *wire.WholePart // if set, other nodes may read the same
+	verifies       bool            // its reader does not
 }
 
 // openFile reads a range, here or on the node that has it.
@@ -179,6 +217,7 @@ func (x *result) openFile(ctx context.Context, want fileRange) (io.ReadCloser, e
 		return x.read(ctx, loc, want)
 	})
 	if r, ok := r.(*remoteFile); ok {
+		r.onDamage = x.pages.clear
 		r.resume = func(done int64) (io.ReadCloser, error) {
 			if want.length > 0 && done == want.length {
 				return nil, io.EOF
@@ -196,25 +235,20 @@ func (x *result) read(ctx context.Context, loc location, want fileRange) (io.Rea
 	if loc.share != "" {
 		return asReader(x.readFromHome(ctx, loc, &wire.HomeInput{Whole: want.whole,
 			File: &wire.ReadFileRequest{Partition: uint32(p.Partition), Attempt: p.Attempt, Path: []byte(name),
-				Offset: uint64(want.offset), Length: uint64(want.length)}}))
+				Offset: uint64(want.offset), Length: uint64(want.length), Verify: want.verifies}}))
 	}
 	if loc.attempt != p.Attempt {
 		return nil, sheaf.Unavailable.Errorf("partition %d of run %s was made again, and its result has changed", p.Partition, x.run).
 			WithHint("submit the job again: it reads the newest result")
 	}
-	if loc.node == x.reader.Node {
-		st, err := x.reader.Stores(loc.run)
-		if err != nil {
-			return nil, err
-		}
-		return st.OpenFile(store.Key{Partition: loc.partition, Attempt: loc.attempt}, f.Output, name, want.offset, want.length)
-	}
-	return x.readFromPeer(ctx, loc, f.Output, name, want.offset, want.length)
-}
-
-func (x *result) readFromPeer(ctx context.Context, loc location, output, name string, offset, length int64) (io.ReadCloser, error) {
 	req := &wire.ReadFileRequest{Run: string(loc.run), Partition: uint32(loc.partition), Attempt: loc.attempt,
-		Output: output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)}
+		Output: f.Output, Path: []byte(name), Offset: uint64(want.offset), Length: uint64(want.length), Verify: want.verifies}
+	if loc.node == x.reader.Node && want.verifies {
+		return asReader(x.reader.Files.Open(req))
+	}
+	if loc.node == x.reader.Node {
+		return asReader(x.reader.Files.OpenUnverified(req))
+	}
 	return asReader(x.openStream(ctx, loc, func(ctx context.Context, peer wire.NodesClient) (pieceStream, error) {
 		return peer.ReadFile(ctx, req)
 	}))
@@ -223,7 +257,7 @@ func (x *result) readFromPeer(ctx context.Context, loc location, output, name st
 type pieceStream = grpc.ServerStreamingClient[wire.FilePiece]
 
 // asReader keeps a nil pointer from becoming a reader.
-func asReader(r *remoteFile, err error) (io.ReadCloser, error) {
+func asReader[R io.ReadCloser](r R, err error) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -260,14 +294,15 @@ func (x *result) openStream(
 
 // remoteFile reads a file from another node. If that node becomes unreachable, it continues with resume.
 type remoteFile struct {
-	node    sheaf.NodeID
-	recv    func() (*wire.FilePiece, error)
-	release func()
-	rest    []byte
-	err     error
-	offset  int64 // bytes that were read
-	resume  func(done int64) (io.ReadCloser, error)
-	next    io.ReadCloser // what resume returned
+	node     sheaf.NodeID
+	recv     func() (*wire.FilePiece, error)
+	release  func()
+	rest     []byte
+	err      error
+	offset   int64 // bytes that were read
+	resume   func(done int64) (io.ReadCloser, error)
+	next     io.ReadCloser // what resume returned
+	onDamage func()        // may be nil
 }
 
 func (r *remoteFile) fill() error {
@@ -275,6 +310,9 @@ func (r *remoteFile) fill() error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		if status.Code(err) == codes.Canceled {
 			return err
+		}
+		if stored.IsDamageStatus(err) && r.onDamage != nil {
+			r.onDamage()
 		}
 		return nodeError(r.node, err)
 	}

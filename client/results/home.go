@@ -3,7 +3,6 @@ package results
 import (
 	"context"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 
@@ -17,9 +16,6 @@ import (
 // The uploads and results of a share are in its home region. This file is the reader's side, and keeper.go that of the node which fetches
 // them for the region.
 
-// ErrHomeUnreachable is wrapped by errors that say nothing about a task: the way to the data of its home was interrupted.
-var ErrHomeUnreachable = errors.New("the data of the run's home cannot be reached")
-
 // maxDescription limits the list of an upload's packs.
 const maxDescription = 64 << 20
 
@@ -30,7 +26,7 @@ func (x *result) readFromHome(ctx context.Context, keeper location, req *wire.Ho
 		return peer.ReadFromHome(ctx, req)
 	})
 	if isUnreachable(err) {
-		err = fmt.Errorf("%w: %w", ErrHomeUnreachable, err)
+		err = fmt.Errorf("the data of the run's home cannot be reached: %w", err)
 	}
 	return r, err
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/merged"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
@@ -30,7 +31,7 @@ func (r *Reader) OpenAttempt(rawURL string, partition int, attempt uint32, diges
 }
 
 func (x *result) partitionSource(partition int) source.Source {
-	return merged.New(merged.Config{Output: x.output, Open: x.open, Lines: func(ctx context.Context) ([]byte, error) {
+	return merged.New(merged.Config{Output: x.output, Open: x.open, Corrupt: x.corrupt, Lines: func(ctx context.Context) ([]byte, error) {
 		return withRetry(ctx, func(refresh bool) ([]byte, error) { return x.partitionLines(ctx, partition, refresh) })
 	}})
 }
@@ -59,12 +60,7 @@ func (x *result) partitionLines(ctx context.Context, partition int, refresh bool
 // readManifest reads the manifest of an output, here or on the node that has it.
 func (x *result) readManifest(ctx context.Context, loc location) ([]byte, error) {
 	if loc.node == x.reader.Node {
-		st, err := x.reader.Stores(loc.run)
-		if err != nil {
-			return nil, err
-		}
-		rec, err := st.Record(loc.partition, loc.attempt)
-		return rec.Manifest, err
+		return x.reader.Files.Manifest(loc.run, store.Key{Partition: loc.partition, Attempt: loc.attempt}, loc.digest)
 	}
 	peer, done, err := x.reader.Peer(loc.node)
 	if err != nil {

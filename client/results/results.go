@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/client/swarm"
 	"github.com/sheaf-run/agent/data/cache"
-	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/merged"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
@@ -32,8 +32,9 @@ type Reader struct {
 	Leader func(ctx context.Context) (wire.ServersClient, uint64, error)
 	// Peer connects to the service of another node.
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
-	// Stores opens the local outputs of a run.
-	Stores func(run sheaf.RunID) (*store.Run, error)
+	// Files reads the local outputs, and ReportResult reports a local merged manifest if it is gone or has another digest.
+	Files        *stored.Files
+	ReportResult func(run sheaf.RunID, attempt uint32, digest []byte)
 	// Cache keeps manifests.
 	Cache *cache.Cache
 	// Swarm, if set, fetches shared files together with other nodes, and Logger reports when that fails.
@@ -57,7 +58,8 @@ func (r *Reader) Open(rawURL string) (source.Source, error) {
 			WithHint("write job://NAME/OUTPUT")
 	}
 	x := &result{reader: r, run: sheaf.RunID(run), output: name}
-	return merged.New(merged.Config{Output: name, Manifest: x.manifest, Open: x.open, FetchShared: x.sharedFetcher(x.open)}), nil
+	return merged.New(merged.Config{Output: name, Manifest: x.manifest, Open: x.open, Corrupt: x.corrupt,
+		FetchShared: x.sharedFetcher(x.openBlock)}), nil
 }
 
 // result is the result of one run.
@@ -85,14 +87,14 @@ func (x *result) queryOutputs(ctx context.Context, req *wire.ReadOutputsRequest)
 	req.Run, req.Node = string(x.run), string(x.reader.Node)
 	stream, err := leader.ReadOutputs(ctx, req)
 	if err != nil {
-		return nil, rpcError("find the result of run "+string(x.run), err)
+		return nil, leaderError(ctx, "find the result of run "+string(x.run), err)
 	}
 	out, err := stream.Recv()
 	if errors.Is(err, io.EOF) {
 		return &wire.Outputs{}, nil
 	}
 	if err != nil {
-		return nil, rpcError("find the result of run "+string(x.run), err)
+		return nil, leaderError(ctx, "find the result of run "+string(x.run), err)
 	}
 	if out.Share != "" && req.Result {
 		return x.describeAtHome(ctx, keeperOf(out))
@@ -124,10 +126,19 @@ func (x *result) cachedManifest(ctx context.Context) (path string, release func(
 			return fmt.Errorf("fetch the manifest of the result of run %s: %w", x.run, err)
 		}
 		if got := hex.EncodeToString(sum.Sum(nil)); got != digest {
-			return sheaf.Unavailable.Errorf("the manifest of the result of run %s has the digest %s, not %s", x.run, got, digest)
+			return x.damagedResult(sealed,
+				sheaf.Unavailable.Errorf("the manifest of the result of run %s has the digest %s, not %s", x.run, got, digest))
 		}
 		return nil
 	})
+}
+
+// damagedResult reports the merged manifest if it is on this node. Another node has reported its own.
+func (x *result) damagedResult(sealed *wire.Outputs, cause error) error {
+	if sheaf.NodeID(sealed.GetSealedNode()) == x.reader.Node {
+		x.reader.ReportResult(x.run, sealed.GetSealedAttempt(), sealed.GetSealedDigest())
+	}
+	return stored.Damaged(cause)
 }
 
 func (x *result) fetch(ctx context.Context, sealed *wire.Outputs, w io.Writer) error {
@@ -136,13 +147,13 @@ func (x *result) fetch(ctx context.Context, sealed *wire.Outputs, w io.Writer) e
 	}
 	node := sheaf.NodeID(sealed.GetSealedNode())
 	if node == x.reader.Node {
-		st, err := x.reader.Stores(x.run)
+		st, err := x.reader.Files.Run(x.run)
 		if err != nil {
 			return err
 		}
 		f, err := st.OpenMerged(sealed.GetSealedAttempt())
 		if err != nil {
-			return err
+			return x.damagedResult(sealed, err)
 		}
 		defer f.Close()
 		_, err = io.Copy(w, f)
@@ -155,7 +166,8 @@ func (x *result) fetch(ctx context.Context, sealed *wire.Outputs, w io.Writer) e
 	defer done()
 	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, sealed.GetToken()))
 	defer cancel()
-	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: string(x.run), MergeAttempt: sealed.GetSealedAttempt()})
+	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: string(x.run), MergeAttempt: sealed.GetSealedAttempt(),
+		Digest: sealed.GetSealedDigest()})
 	if err != nil {
 		return nodeError(node, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -22,25 +23,41 @@ const (
 	retryDelay = 250 * time.Millisecond
 )
 
-// unreachableError is the error of a node that does not respond.
+// ErrUnreachable is wrapped by the errors that say nothing about a task: a server or a holder did not respond in time.
+var ErrUnreachable = errors.New("it cannot be reached")
+
 type unreachableError struct{ error }
 
-// Unwrap returns the cause.
-func (a unreachableError) Unwrap() error { return a.error }
+func (a unreachableError) Unwrap() []error { return []error{a.error, ErrUnreachable} }
+
+// Unreachable returns an error with the text of err that also wraps [ErrUnreachable].
+func Unreachable(err error) error { return unreachableError{err} }
 
 // nodeError wraps an error of a call to a node.
 func nodeError(node sheaf.NodeID, err error) error {
-	wrapped := rpcError("read from node "+string(node), err)
-	if status.Code(err) == codes.Unavailable {
-		return unreachableError{wrapped}
+	switch wrapped := rpcError("read from node "+string(node), err); {
+	case status.Code(err) == codes.Unavailable:
+		return Unreachable(wrapped)
+	case stored.IsDamageStatus(err):
+		return stored.Damaged(wrapped)
+	default:
+		return wrapped
 	}
-	return wrapped
 }
 
-func isUnreachable(err error) bool { return errors.As(err, new(unreachableError)) }
+// leaderError wraps an error of a call to the leader. The connection to a former one is closed, which cancels its calls.
+func leaderError(ctx context.Context, step string, err error) error {
+	code := status.Code(err)
+	if ctx.Err() == nil && (code == codes.Canceled || code == codes.FailedPrecondition || code == codes.Unavailable) {
+		return Unreachable(sheaf.Unavailable.New(step + ": " + status.Convert(err).Message()))
+	}
+	return rpcError(step, err)
+}
 
-// withRetry retries a read: immediately after the first failure, since outputs move, and then while a node is unreachable, up to
-// unreachableTimeout. refresh is set if cached locations may be stale.
+func isUnreachable(err error) bool { return errors.Is(err, ErrUnreachable) }
+
+// withRetry retries a read: immediately after the first failure, since outputs move, and then up to unreachableTimeout while a node is
+// unreachable, or the servers still name a damaged copy. refresh is set if cached locations may be stale.
 func withRetry[T any](ctx context.Context, read func(refresh bool) (T, error)) (T, error) {
 	return retryFor(ctx, unreachableTimeout, read)
 }
@@ -50,7 +67,11 @@ func retryFor[T any](ctx context.Context, timeout time.Duration, read func(refre
 	deadline := time.Now().Add(timeout)
 	for err != nil && ctx.Err() == nil {
 		got, err = read(true)
-		if !isUnreachable(err) || time.Now().After(deadline) {
+		isDamaged := errors.Is(err, stored.ErrDamaged)
+		if isDamaged && time.Now().After(deadline) { // another try would find the same
+			return got, Unreachable(sheaf.Unavailable.New(err.Error()))
+		}
+		if !isDamaged && !isUnreachable(err) || time.Now().After(deadline) {
 			break
 		}
 		_ = wait.Sleep(ctx, retryDelay) // the loop checks ctx

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/pack"
 	"github.com/sheaf-run/agent/data/source"
@@ -41,23 +42,23 @@ func (r *Reader) OpenUpload(rawURL string) (source.Source, error) {
 
 // openPack reads a range of a pack; length 0 reads to its end. whole is as in [fileRange].
 func (u *upload) openPack(ctx context.Context, n int, offset, length int64, whole *wire.WholePart) (io.ReadCloser, error) {
-	r, err := u.openFile(ctx, fileRange{packFile, sheaf.Part{Partition: n, Attempt: 1}, offset, length, whole})
+	r, err := u.openFile(ctx, fileRange{file: packFile, part: packPart(n), offset: offset, length: length, whole: whole})
 	if err != nil && ctx.Err() == nil {
-		if !isUnreachable(err) {
-			u.verify(ctx, n)
-		}
 		return nil, u.lost(err)
 	}
 	return r, err
 }
+
+func packPart(n int) sheaf.Part { return sheaf.Part{Partition: n, Attempt: 1} }
 
 func (u *upload) holder(ctx context.Context, p sheaf.Part) (sheaf.NodeID, error) {
 	loc, err := u.locate(ctx, p.Partition, false)
 	return loc.node, err
 }
 
+// lost returns an error that is no loss of the execution: only the user's command can help, once the partition has failed.
 func (u *upload) lost(cause error) error {
-	return sheaf.Unavailable.Errorf("%s is lost or unreachable", u.run).WithCause(cause).WithHint(sheaf.HintUploadAgain)
+	return sheaf.Unavailable.Errorf("%s is lost or unreachable: %v", u.run, cause).WithHint(sheaf.HintUploadAgain)
 }
 
 func (u *upload) open(ctx context.Context, _ *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
@@ -72,27 +73,8 @@ func (u *upload) open(ctx context.Context, _ *sheaf.File, p sheaf.Part, offset, 
 }
 
 func (u *upload) corrupt(ctx context.Context, f *sheaf.File, p sheaf.Part) error {
-	u.verify(ctx, p.Partition)
-	return u.lost(fmt.Errorf("%q is corrupt", f.Path))
-}
-
-// verify reads a whole pack through the service of its node, even if that is this one. The node then reports a missing or corrupt
-// pack to the servers, so that it is sent again.
-func (u *upload) verify(ctx context.Context, n int) {
-	loc, err := u.locate(ctx, n, false)
-	if err != nil {
-		return
-	}
-	var r io.ReadCloser
-	if loc.share != "" {
-		r, err = u.read(ctx, loc, fileRange{file: packFile, part: sheaf.Part{Partition: n, Attempt: 1}})
-	} else {
-		r, err = u.readFromPeer(ctx, loc, packFile.Output, packFile.Path, 0, 0)
-	}
-	if err == nil {
-		_, _ = io.Copy(io.Discard, r) // fails if the pack is corrupt
-		_ = r.Close()
-	}
+	u.verify(ctx, packFile, packPart(p.Partition))
+	return stored.Damaged(u.lost(fmt.Errorf("%q is corrupt", f.Path)))
 }
 
 func (u *upload) manifest(ctx context.Context) (path string, release func(), err error) {

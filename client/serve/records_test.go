@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/client/serve"
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
@@ -132,6 +133,7 @@ func serveStore(t *testing.T, st *store.Store, changes ...func(*serve.Source)) w
 	for _, change := range changes {
 		change(&source)
 	}
+	source.Files = &stored.Files{Run: st.Run, Report: source.ReportMissing}
 	nodes.Open(source)
 	g := grpc.NewServer(wire.ServerOptions()...)
 	wire.RegisterNodesServer(g, nodes)

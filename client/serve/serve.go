@@ -17,6 +17,7 @@ import (
 	"encoding/hex"
 
 	"github.com/sheaf-run/agent/client/results"
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/client/swarm"
 	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
@@ -68,15 +69,11 @@ type Source struct {
 	Results *results.Reader
 	// Destinations configures where this node may publish its outputs.
 	Destinations publish.Config
-
-	manifests *manifestCache
+	Files        *stored.Files // reads from Store
 }
 
 // Open starts serving.
-func (n *Nodes) Open(s Source) {
-	s.manifests = &manifestCache{}
-	n.gate.open(&s)
-}
+func (n *Nodes) Open(s Source) { n.gate.open(&s) }
 
 // Close cancels all calls and waits for them.
 func (n *Nodes) Close() { n.gate.close() }
@@ -168,7 +165,7 @@ func toStatus(err error) error {
 		msg += "; " + e.Hint
 	}
 	code, ok := grpcCodes[sheaf.ClassOf(err)]
-	if _, isCorrupt := errors.AsType[*store.Corruption](err); isCorrupt {
+	if _, isCorrupt := errors.AsType[*store.Corruption](err); isCorrupt || !ok && errors.Is(err, stored.ErrDamaged) {
 		code = codes.DataLoss
 	} else if !ok {
 		code = codes.Internal

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/client/serve"
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/internal/network/pki"
@@ -90,8 +91,9 @@ func TestTokens(t *testing.T) {
 	signer, foreignSigner := datatoken.NewSigner(), datatoken.NewSigner()
 	var keys datatoken.Keys
 	keys.Add(signer.Public(), now)
+	st := newTestStore(t)
 	nodes.Open(serve.Source{
-		Store: newTestStore(t), Keys: &keys,
+		Store: st, Keys: &keys, Files: &stored.Files{Run: st.Run, Report: func(sheaf.RunID, int, uint32, string) {}},
 		Follow:              func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
 		ReportMissing:       func(sheaf.RunID, int, uint32, string) {},
 		ReportMissingResult: func(sheaf.RunID, uint32, []byte) {},

@@ -54,7 +54,7 @@ func (h *Holder) Write(ctx context.Context, name string, part sheaf.Part, open f
 	defer release()
 	in := &Input{
 		Open:      func(context.Context, *sheaf.File, sheaf.Part) (io.ReadCloser, error) { return open() },
-		OnCorrupt: func(sheaf.Part, string) {}, // the digest is only the caller's word; reading the file reports a real corruption
+		OnCorrupt: func(*sheaf.File, sheaf.Part) {}, // the digest is only the caller's word; reading the file reports a real corruption
 	}
 	f := &sheaf.File{Size: part.Size, Parts: []sheaf.Part{part}}
 	return h.w.dest.Put(ctx, Object{Name: name, Size: part.Size}, func() (io.ReadCloser, error) {

@@ -1,7 +1,6 @@
 package publish
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"hash"
 	"io"
 
-	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -94,7 +92,7 @@ func (j *partsReader) unavailable(p sheaf.Part, err error) error {
 }
 
 func (j *partsReader) corrupt(p sheaf.Part, reason string) error {
-	j.in.OnCorrupt(p, fmt.Sprintf("%q of output %q: %s", output.Clip(cmp.Or(p.Path, j.file.Path)), j.file.Output, reason))
+	j.in.OnCorrupt(j.file, p)
 	return j.unavailable(p, errors.New(reason))
 }
 

@@ -216,7 +216,7 @@ func (r *result) input(t *testing.T, attempt uint32) publish.Input {
 		Open: func(_ context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error) {
 			return io.NopCloser(strings.NewReader(r.parts[fmt.Sprint(p.Partition, f.Path)])), nil
 		},
-		OnCorrupt: func(sheaf.Part, string) {},
+		OnCorrupt: func(*sheaf.File, sheaf.Part) {},
 	}
 }
 
@@ -497,15 +497,15 @@ func TestCorruptPart(t *testing.T) {
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			reported := ""
-			in.OnCorrupt = func(p sheaf.Part, reason string) {
-				reported = reason
+			in.OnCorrupt = func(f *sheaf.File, _ sheaf.Part) {
+				reported = f.Path
 				cancel() // as the servers do when they schedule the output again
 			}
 			if err := put(ctx, w, in); err == nil {
 				t.Error("got no error, want one")
 			}
-			if !strings.Contains(reported, "digest") {
-				t.Errorf("got reason %q, want a digest mismatch", reported)
+			if reported != "a" {
+				t.Errorf("got a report of %q, want one of a", reported)
 			}
 			must(t, publish.Discard(t.Context(), w, "r", 1))
 			if remaining := names(w.read(t)); len(remaining) > 0 {

@@ -60,7 +60,7 @@ type Input struct {
 	// Open returns the content of a part of a merged file.
 	Open func(ctx context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error)
 	// OnCorrupt is called for a part whose content does not match its digest.
-	OnCorrupt func(p sheaf.Part, reason string)
+	OnCorrupt func(*sheaf.File, sheaf.Part)
 	Dir       string // for temporary files
 	// Holders, if set, lets other nodes write their files to a bucket themselves. Manifest must then be an io.ReaderAt.
 	Holders Holders

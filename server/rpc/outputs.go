@@ -160,7 +160,7 @@ func (o *outputStream) sendResult() error {
 		return r.ExpiredError()
 	}
 	if !r.Complete() {
-		return sheaf.Unavailable.Errorf("run %s has no complete result: it is %s", r.ID, r.Status)
+		return sheaf.Conflict.Errorf("run %s has no complete result: it is %s", r.ID, r.Status)
 	}
 	if !r.Result.Sealed {
 		return o.sendEmptyResult()
@@ -257,7 +257,10 @@ func (o *outputStream) add(partition int, origin *state.Origin) {
 	if o.batch == nil {
 		o.batch, o.nodeIndex, o.runIndex = &wire.Outputs{Token: o.token(o.run)}, map[uint32]uint32{}, map[*state.Run]uint32{}
 	}
-	b, row := o.batch, &origin.Row
+	b, row := o.batch, new(origin.Row)
+	if isMerger := o.req.MergeAttempt+o.req.ReduceAttempt > 0; !isMerger && origin.Run.Lost.Contains(origin.Partition) {
+		row.Node = 0 // so that the reader does not wait for another holder
+	}
 	node, ok := o.nodeIndex[row.Node]
 	if !ok {
 		node = uint32(len(b.Nodes))

@@ -36,7 +36,7 @@ func (c *client) publish(x execution, r *state.Run, result [32]byte) {
 			Open: func(context.Context, *sheaf.File, sheaf.Part) (io.ReadCloser, error) {
 				return io.NopCloser(strings.NewReader(data)), nil
 			},
-			OnCorrupt: func(p sheaf.Part, reason string) { panic(reason) },
+			OnCorrupt: func(f *sheaf.File, _ sheaf.Part) { panic("corrupt part of " + f.Path) },
 		})
 		return err
 	}

@@ -117,8 +117,12 @@ func (c *fileCopy) copyPart(ctx context.Context, p sheaf.Part) error {
 		got = hex.EncodeToString(sum.Sum(nil))
 	}
 	if got != p.SHA256 {
+		var cause error
+		if onCorrupt := c.w.src.OnCorrupt; onCorrupt != nil {
+			cause = onCorrupt(ctx, c.line.File, p)
+		}
 		return sheaf.Conflict.Errorf("partition %d, attempt %d: the bytes have the digest %s, not %s",
-			p.Partition, p.Attempt, got, p.SHA256).WithHint("try again, or make it again with agent job retry -lost")
+			p.Partition, p.Attempt, got, p.SHA256).WithCause(cause).WithHint("try again, or make it again with agent job retry -lost")
 	}
 	c.offset += p.Size
 	return nil

@@ -123,33 +123,8 @@ func parseKey(name string) (Key, bool) {
 	return k, ok && err1 == nil && err2 == nil && k.check() == nil
 }
 
-// OpenFile opens length bytes of an output file, starting at offset; length 0 reads to its end. It follows links
+// OpenWithSize opens a file of an output, also of a failed attempt if that is kept, and returns its size. It follows links
 // inside the output, but never opens a file outside it.
-func (r *Run) OpenFile(k Key, outputName, path string, offset, length int64) (io.ReadCloser, error) {
-	if offset < 0 || length < 0 {
-		return nil, sheaf.Invalid.Errorf("offset %d and length %d", offset, length).WithHint("neither may be negative")
-	}
-	f, _, err := r.Open(k, outputName, path)
-	if err != nil {
-		return nil, err
-	}
-	if offset > 0 {
-		if _, err := f.Seek(offset, io.SeekStart); err != nil {
-			_ = f.Close()
-			return nil, err
-		}
-	}
-	if length == 0 {
-		return f, nil
-	}
-	return struct {
-		io.Reader
-		io.Closer
-	}{io.LimitReader(f, length), f}, nil
-}
-
-// OpenWithSize opens a file of an output, also of a failed attempt if that is kept, and returns its size. The caller closes
-// it.
 func (r *Run) OpenWithSize(k Key, outputName, path string) (*os.File, int64, error) {
 	if err := k.check(); err != nil {
 		return nil, 0, err

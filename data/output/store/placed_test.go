@@ -26,7 +26,7 @@ func TestPlacedOutputs(t *testing.T) {
 	}
 	must(t, s.Sync())
 	read := func(k Key) error {
-		f, err := r.OpenFile(k, "o", "f", 0, 0)
+		f, _, err := r.Open(k, "o", "f")
 		if err == nil {
 			err = f.Close()
 		}

@@ -410,8 +410,8 @@ func TestOutputFiles(t *testing.T) {
 		}
 	}
 	must(t, s.Sync())
-	read := func(k Key, name, path string, off, n int64) string {
-		f, err := r.OpenFile(k, name, path, off, n)
+	read := func(k Key, name, path string) string {
+		f, _, err := r.Open(k, name, path)
 		if err != nil {
 			return string(sheaf.ClassOf(err))
 		}
@@ -423,16 +423,13 @@ func TestOutputFiles(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, path string
-		off, n     int64
 		want       string
 	}{
-		{"a", "sub/f", 0, 0, "a0"}, {"b", "sub/f", 1, 0, "0"}, {"b", "sub/f", 0, 1, "b"}, {"a", "in", 0, 0, "a0"},
-		{"a", "out", 0, 0, "invalid"}, {"a", "../b/sub/f", 0, 0, "invalid"}, {"a", "sub", 0, 0, "invalid"},
-		{"a", "gone", 0, 0, "not_found"},
-		{"..", "x", 0, 0, "invalid"}, {"c", "passwd", 0, 0, "invalid"}, {"a", "sub/f/x", 0, 0, "invalid"}, {"a", "sub/f", -1, 0, "invalid"},
+		{"a", "sub/f", "a0"}, {"b", "sub/f", "b0"}, {"a", "in", "a0"}, {"a", "out", "invalid"}, {"a", "../b/sub/f", "invalid"},
+		{"a", "sub", "invalid"}, {"a", "gone", "not_found"}, {"..", "x", "invalid"}, {"c", "passwd", "invalid"}, {"a", "sub/f/x", "invalid"},
 	} {
-		if got := read(Key{0, 1}, c.name, c.path, c.off, c.n); got != c.want {
-			t.Errorf("%s/%s at %d: got %q, want %q", c.name, c.path, c.off, got, c.want)
+		if got := read(Key{0, 1}, c.name, c.path); got != c.want {
+			t.Errorf("%s/%s: got %q, want %q", c.name, c.path, got, c.want)
 		}
 	}
 	var orphans []Key

@@ -39,7 +39,7 @@ func TestSyncsPerPartition(t *testing.T) {
 			if got := c.disk.Syncs() - before; got != c.want && p > 0 { // the first also syncs new directories
 				t.Errorf("partition %d: got %d syncs, want %d", p, got, c.want)
 			}
-			f, err := r.OpenFile(Key{p, 1}, "a", "f", 0, 1)
+			f, _, err := r.Open(Key{p, 1}, "a", "f")
 			must(t, err)
 			must(t, f.Close())
 		}
