@@ -138,11 +138,7 @@ func (d declarations) setup(t *testing.T, literal ast.Node) (s pageSetup) {
 		case "waits":
 			s.waits = d.stringMap(field.Value)
 		case "swap":
-			if len(values) == 3 { // in 0.9.0, a lookup is a swap whose function names a machine and a command
-				s.lookup = [2]string{values[0], values[2]}
-			} else {
-				s.swap = [2]string(values)
-			}
+			s.swap = [2]string(values)
 		case "lookup":
 			s.lookup = [2]string(values)
 		case "varying":

@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
-// lastRelease is the commit of 0.9.0.
-const lastRelease = "c558c36eeddee29cd27d4b1d29206238e73cbdb6"
+// lastRelease is the commit of 0.10.0.
+const lastRelease = "7bd51e0037379d45a427ada09de225393725d9a7"
 
 // breakingChange is an example of the last release that no longer works as written.
 type breakingChange struct {
@@ -25,17 +25,8 @@ type breakingChange struct {
 	step        string // a phrase of the upgrade step, in the first section of the changelog
 }
 
-const editedItemStep = "An outdated item that its task has edited gives exit code 3"
-
 // breakingChanges lists every example of the last release that may fail. It must fail, and work with its replacement.
-var breakingChanges = []breakingChange{
-	{page: "upgrading.md", text: "max_level = 18", replacement: "max_level = 21", step: "Remove a `max_level` below 21, or set it to 21"},
-	{page: "splitting.md", text: "    join {", replacement: "    group_rest = \"drop\"\n    join {", step: "set `group_rest = \"drop\"`"},
-	{page: "run.md", text: "pipefail -c 'sort", replacement: "pipefail -ec 'sort", step: "A quoted command stops at its first failed step"},
-	{page: "resume-reference.md", text: ">> halve.sh\nagent run", replacement: ">> halve.sh\nagent run -accept", step: editedItemStep},
-	{page: "resume-reference.md", text: `warning: not repeating 1 item already changed by a task: "albums/rome/1.jpg"` + "\n",
-		step: editedItemStep},
-}
+var breakingChanges = []breakingChange{}
 
 // TestManualOfLastRelease: the examples of the last release's manual work with this binary, unless the changelog has an upgrade step.
 // It leaves a page to TestPages if today's manual has one with the same examples and the same setup.
@@ -102,7 +93,6 @@ func checkPagesWithOwnTests(t *testing.T, release edition) {
 		blocks, _ := readPage(t, file)
 		for _, b := range blocks {
 			tested[[2]string{b.kind, b.text}] = true
-			tested[[2]string{b.kind, strings.ReplaceAll(b.text, " -on local ", " -local ")}] = true // other pages test that spelling
 		}
 	}
 	for _, file := range release.pages(t) {

@@ -16,7 +16,7 @@ import (
 // TestKindsAreComplete fails for a new command until it has a row in kinds, and a level in RequiredLevel.
 func TestKindsAreComplete(t *testing.T) {
 	// A kind that the last release does not know must require a level above the floor.
-	const lastReleasedKind = 77
+	const lastReleasedKind = 79
 	fields := bodyOneof().Fields()
 	if got, want := len(kinds), fields.Len(); got != want {
 		t.Errorf("got %d rows in kinds, want %d: one for each field of Command.body", got, want)
