@@ -44,6 +44,21 @@ func writeChain(t *testing.T, version, binary string) {
 	a.Binary = binary
 	a.Start()
 	cli := harness.Command{Binary: binary, Env: a.Env()}
+	startChain(t, a, cli)
+	if got, err := harness.Call[api.Levels](a.API.Levels); err != nil || got.Level != *chainLevel {
+		t.Fatalf("got level %d and %v, want level %d", got.Level, err, *chainLevel)
+	}
+	a.Kill()
+	name := filepath.Join(chainsDir, fmt.Sprint(version, "-level", *chainLevel))
+	pack(t, name+".tar.gz", a.DataDir)
+	a.Start()
+	cli.MustRun(t, "operator", "snapshot", "save", name+".snap")
+	a.Stop() // a copy of its directory does not start while it runs
+}
+
+// startChain submits chainJobs with a command line, and brings them to the state of chainDays.
+func startChain(t *testing.T, a *harness.Agent, cli harness.Command) {
+	t.Helper()
 	cli.MustRun(t, "job", "run", writeJob(t, chainJobs))
 	for i, day := range chainDays {
 		lastJob := "report"
@@ -55,15 +70,6 @@ func writeChain(t *testing.T, version, binary string) {
 		waitForDay(t, a, lastJob, day)
 	}
 	cli.MustRun(t, "standing", "pause", "fetch") // or a test in a later year would catch up on its schedule
-	if got, err := harness.Call[api.Levels](a.API.Levels); err != nil || got.Level != *chainLevel {
-		t.Fatalf("got level %d and %v, want level %d", got.Level, err, *chainLevel)
-	}
-	a.Kill()
-	name := filepath.Join(chainsDir, fmt.Sprint(version, "-level", *chainLevel))
-	pack(t, name+".tar.gz", a.DataDir)
-	a.Start()
-	cli.MustRun(t, "operator", "snapshot", "save", name+".snap")
-	a.Stop() // a copy of its directory does not start while it runs
 }
 
 func TestStoredChainsContinue(t *testing.T) {

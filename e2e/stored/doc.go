@@ -9,5 +9,10 @@
 //
 //	go test ./e2e/stored -record-chain VERSION=BINARY -chain-level LEVEL
 //
+// testdata/clusters has the directories of a server and two clients, and a saved snapshot, with second copies, uploads, stages and
+// standing jobs. Add those for a release that changes how any of these are stored:
+//
+//	go test ./e2e/stored -run StoredClusters -record-cluster VERSION=BINARY
+//
 // The local state of `agent run` cannot be such an archive, because its stamps have inodes. e2e/upgrade tests that.
 package stored

@@ -66,10 +66,12 @@ const failingJob = `job "fails" {
 // keepRuns is a retention of a century, because the runs in the archives get older each day.
 const keepRuns = `retention { age = "876000h" }`
 
+const execOnly = `drivers = ["exec"]`
+
 // newAgent returns a server with a client that may read a directory.
 func newAgent(t *testing.T, files string, serverSettings ...string) *harness.Agent {
 	server := harness.ServerBlock(append(serverSettings, keepRuns)...)
-	client := harness.ClientBlock(`drivers = ["exec"]`, fmt.Sprintf("file_root %q {}", files))
+	client := harness.ClientBlock(execOnly, fmt.Sprintf("file_root %q {}", files))
 	return harness.NewAgent(t, harness.Config{Name: "stored", Body: server + client})
 }
 
@@ -81,7 +83,7 @@ func openArchive(t *testing.T, archive string) *harness.Agent {
 		t.Fatal(err)
 	}
 	a.Start()
-	waitForNewestLevel(t, a)
+	waitForLevel(t, a, level.Newest)
 	waitForClient(t, a)
 	return a
 }
@@ -91,9 +93,9 @@ func restoreInNewCluster(t *testing.T, snapshot string) *harness.Agent {
 	t.Helper()
 	a := newAgent(t, harness.TempDir(t))
 	a.Start()
-	waitForNewestLevel(t, a)
+	waitForLevel(t, a, level.Newest)
 	a.MustRun("operator", "snapshot", "restore", "-force", snapshot)
-	waitForNewestLevel(t, a)
+	waitForLevel(t, a, level.Floor) // the clients in the snapshot hold it there until they count as down
 	return a
 }
 
@@ -102,7 +104,7 @@ func restoreInOwnCluster(t *testing.T, archive, snapshot string) *harness.Agent 
 	t.Helper()
 	a := openArchive(t, archive)
 	a.MustRun("operator", "snapshot", "restore", snapshot)
-	waitForNewestLevel(t, a)
+	waitForLevel(t, a, level.Newest)
 	waitForClient(t, a)
 	return a
 }
@@ -119,11 +121,12 @@ func waitForClient(t *testing.T, a *harness.Agent) {
 	})
 }
 
-func waitForNewestLevel(t *testing.T, a *harness.Agent) {
+// waitForLevel waits until the log has at least a level.
+func waitForLevel(t *testing.T, a *harness.Agent, lowest int) {
 	t.Helper()
 	harness.WaitFor(t, "the level has risen", func() bool {
 		levels, err := harness.Probe[api.Levels](a.API.Levels)
-		return err == nil && levels.Level == level.Newest
+		return err == nil && levels.Level >= lowest
 	})
 }
 
@@ -203,6 +206,18 @@ func TestSnapshotsOfReleasesRestore(t *testing.T) {
 		})
 		t.Run("new cluster", func(t *testing.T) { checkRestoredRuns(t, restoreInNewCluster(t, snapshots[0])) })
 	})
+}
+
+// TestStoredResultsGetCopies adds a client to the last release that made no second copies.
+func TestStoredResultsGetCopies(t *testing.T) {
+	t.Parallel()
+	a := openArchive(t, "testdata/0.9.0.tar.gz")
+	c := &harness.Cluster{T: t, Servers: []*harness.Agent{a}, Clients: []*harness.Agent{
+		harness.StartAgent(t, harness.Config{Name: "added", Join: []string{a.GossipAddress()}, Body: harness.ClientBlock(execOnly)}),
+	}}
+	c.WaitNodes()
+	c.WaitCopies()
+	checkTwoCopies(t, c, "in-snapshot", "in-log")
 }
 
 // runOnStoredData runs a job that needs the release's secret, and reads the release's result.
