@@ -27,7 +27,7 @@ func (r rule) checkHeader(g *group, it *item) error {
 		return sheaf.Conflict.Errorf("merge output %q: %q is %s, so its header cannot be removed",
 			r.name, output.Clip(it.file.Path), format).
 			WithField("output." + r.name).
-			WithHint("write it as plain text; or remove header from the output, and write the header only in partition 0")
+			WithHint("write it uncompressed, as plain text; or remove header from the output, and write the header only in partition 0")
 	}
 	switch {
 	case it.file.Size == 0:

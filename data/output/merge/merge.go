@@ -42,6 +42,7 @@ type Partition struct {
 	Attempt uint32
 	Node    sheaf.NodeID
 	Files   []sheaf.File // in the order of output.Compare
+	Tops    []Top        // of Files, or nil; see [Top] for the files that need one
 }
 
 // Options are the settings of a merge.
@@ -173,12 +174,15 @@ func (m *merger) addPartition(byName map[string]int, p *Partition, dst *sorter) 
 		if m.rules[o].merge == sheaf.MergeUnion && m.rules[o].conflict != sheaf.ConflictError {
 			links = findLinkTargets(files[:n])
 		}
-		for _, f := range files[:n] {
+		for i, f := range files[:n] {
 			if err := output.CheckPath(f.Path); err != nil {
 				return fmt.Errorf("output manifest of partition %d: %w", p.Index, err)
 			}
 			f.Object = nil // the holder of a part finds it
 			it := item{output: uint32(o), partition: uint32(p.Index), attempt: p.Attempt, node: node, file: f}
+			if p.Tops != nil {
+				it.top = p.Tops[len(p.Files)-len(files)+i]
+			}
 			if m.rules[o].merge == sheaf.MergeNone {
 				it.origin, it.file.Path = f.Path, fmt.Sprintf("%d/%s", p.Index, f.Path)
 			}

@@ -53,7 +53,7 @@ type group struct {
 	maxPartition  uint32 // highest partition that wrote the path
 	maxDescendant uint32 // highest partition that wrote below the path, plus one
 
-	firstLines      firstLines
+	headers         headerSearch
 	headerPartition uint32 // partition with the item's header, plus one; 0 if the item has its own
 }
 
@@ -123,9 +123,7 @@ func (m *merger) addDuplicate(g *group, it *item, keep func(*item) error) error 
 		if it.file.Link != "" {
 			return nil
 		}
-		if r.isTable(&it.file) && output.MayHaveHeader(it.file.Path) {
-			g.firstLines.add(&g.item.file, &it.file)
-		}
+		g.headers.add(r, &g.item, it)
 		if err := r.checkParquet(g, it); err != nil {
 			return err
 		}
@@ -151,7 +149,7 @@ func (m *merger) closeGroup(open []group, keep func(*item) error) error {
 	g := &open[len(open)-1]
 	it := &g.item
 	r := m.rules[it.output]
-	if err := g.firstLines.check(r.name, it.file.Path); err != nil {
+	if err := g.headers.check(r.name, it.file.Path); err != nil {
 		return err
 	}
 	if r.merge == sheaf.MergeUnion {

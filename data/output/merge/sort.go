@@ -23,7 +23,7 @@ const (
 	// runBuffer is the buffer size for a spilled run in bytes.
 	runBuffer = 64 << 10
 	// itemCost is the memory in bytes for an item and its digest, without its names.
-	itemCost = 280
+	itemCost = 304
 )
 
 // item is a partition's file during a merge.
@@ -34,6 +34,7 @@ type item struct {
 	node      uint32
 	origin    string // path in the partition's output, if it was changed
 	file      sheaf.File
+	top       Top
 
 	target      string // for a link, its target in the partition's output, with all links resolved
 	maybeTarget bool   // it may be the target of a link of the partition
@@ -84,7 +85,7 @@ type sorter struct {
 func (s *sorter) add(it *item) error {
 	clone := *it
 	s.items = append(s.items, &clone)
-	s.size += itemCost + int64(len(it.file.Path)+len(it.origin)+len(it.file.Link)+len(it.file.Header))
+	s.size += itemCost + int64(len(it.file.Path)+len(it.origin)+len(it.file.Link)+len(it.file.Header)+len(it.top.text))
 	if s.size < s.limit {
 		return nil
 	}
@@ -260,12 +261,12 @@ func (it *item) encode(b []byte) []byte {
 	b = binary.AppendVarint(b, it.file.Modified.Unix())
 	b = binary.AppendUvarint(b, uint64(it.file.Modified.Nanosecond()))
 	b = append(b, 0)
-	for i, flag := range [...]bool{it.maybeTarget, it.replaced, it.needsRelink, it.file.NoNewline} {
+	for i, flag := range [...]bool{it.maybeTarget, it.replaced, it.needsRelink, it.file.NoNewline, it.top.isCompressed} {
 		if flag {
 			b[len(b)-1] |= 1 << i
 		}
 	}
-	for _, s := range [...]string{it.file.Path, it.origin, it.file.Link, it.file.SHA256, it.target, it.file.Header} {
+	for _, s := range [...]string{it.file.Path, it.origin, it.file.Link, it.file.SHA256, it.target, it.file.Header, it.top.text} {
 		b = binary.AppendUvarint(b, uint64(len(s)))
 		b = append(b, s...)
 	}
@@ -291,7 +292,8 @@ func decodeItem(b []byte) (it item) {
 	it.file.Modified = time.Unix(sec, int64(number())).UTC()
 	flags := number()
 	it.maybeTarget, it.replaced, it.needsRelink, it.file.NoNewline = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
-	for _, s := range [...]*string{&it.file.Path, &it.origin, &it.file.Link, &it.file.SHA256, &it.target, &it.file.Header} {
+	it.top.isCompressed = flags&16 != 0
+	for _, s := range [...]*string{&it.file.Path, &it.origin, &it.file.Link, &it.file.SHA256, &it.target, &it.file.Header, &it.top.text} {
 		n := int(number())
 		offset := len(b) - r.Len()
 		*s = string(b[offset : offset+n])
