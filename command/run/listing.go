@@ -60,7 +60,7 @@ func openSource(ctx context.Context, ui *output.UI, builder *flagjob.Builder, re
 	usesItems := f.AreRequired() || req.Worker || hasPlaceholder(words...) || req.Done.IsSet() && !isNull(ui.Stdin)
 	switch {
 	case f.Rows != "":
-		return s, s.readRows(ctx, builder, cmdline.Names(words...))
+		return s, s.readRows(ctx, builder, words)
 	case s.HasItems():
 	case usesItems && !isTerminal(ui.Stdin):
 		s.fromStdin, o.Stdin = true, ui.Stdin

@@ -10,6 +10,8 @@ import (
 	"bytes"
 	"path"
 	"strings"
+
+	"github.com/sheaf-run/agent/data/decompress"
 )
 
 // Dialect describes how a table is written.
@@ -42,6 +44,9 @@ const ByteOrderMark = "\uFEFF"
 
 // IsTable reports whether a file's name is that of a table with separators.
 func IsTable(name string) bool { return isTSV(name) || strings.EqualFold(path.Ext(name), ".csv") }
+
+// HasTable is like [IsTable], but the file may be compressed.
+func HasTable(name string) bool { return IsTable(decompress.TrimAnySuffix(name)) }
 
 func isTSV(name string) bool {
 	ext := strings.ToLower(path.Ext(name))

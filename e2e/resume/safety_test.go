@@ -126,7 +126,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 		"a table without a header": {
 			{line: `printf 'Smith,J\nDoe,K\n' >n.csv; exits 2 agent run -rows n.csv -- echo {}`, stderr: "add -no-header"},
 			{line: `agent run -rows n.csv -- echo {Smith}` + countWarnings, stdout: "0\n"},
-			{line: `printf 'name,age\nDoe,1\n' >n.csv; agent run -rows n.csv -- echo {}` + countWarnings, stdout: "0\n"},
+			{line: `printf 'name,age\nDoe,1\n' >n.csv; agent run -rows n.csv -header 1 -- echo {}` + countWarnings, stdout: "0\n"},
 		},
 		"a pipeline's file is edited and restored": {
 			{line: `mkdir in; mv *.txt in; echo 1 >ref; ` + pipeline + `mkfifo ask done
