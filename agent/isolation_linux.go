@@ -7,10 +7,14 @@ import (
 
 	"github.com/sheaf-run/agent/client"
 	"github.com/sheaf-run/agent/client/users"
+	"github.com/sheaf-run/agent/internal/network/tunnel"
 )
 
 // packageConfigDir has the configuration and the keys of an agent from a package, also those that the configuration does not name.
 const packageConfigDir = "/etc/sheaf.d"
+
+// defaultStateDir is the default of XDG_STATE_HOME, relative to the home directory.
+const defaultStateDir = ".local/state"
 
 // isolation sets what a client hides from jobs, and the users of its namespaces.
 func (c Config) isolation(dst *client.Config) (err error) {
@@ -33,7 +37,7 @@ func (c Config) isolation(dst *client.Config) (err error) {
 	return nil
 }
 
-// privatePaths lists the agent's data, keys, credentials and configuration, and the token of its user. Unset ones are "".
+// privatePaths lists the agent's data, keys, credentials and configuration, and the tokens of its user. Unset ones are "".
 func (c Config) privatePaths() []string {
 	paths := []string{c.DataDir, packageConfigDir, c.Server.SecretsKeyFile, c.joinTokenFile}
 	if c.Gossip != nil && c.Gossip.Key != "" || len(c.Client.Plugins) > 0 { // other settings are no secrets
@@ -43,8 +47,9 @@ func (c Config) privatePaths() []string {
 		paths = append(paths, filepath.Join(dir, "sheaf"))
 	}
 	if u, err := user.Current(); err == nil { // a service has no HOME
-		paths = append(paths, filepath.Join(u.HomeDir, ".config", "sheaf"))
+		paths = append(paths, filepath.Join(u.HomeDir, ".config", "sheaf"), filepath.Join(u.HomeDir, defaultStateDir, tunnel.TokensDir))
 	}
+	paths = append(paths, c.joinTokenDirs()...)
 	if c.TLS.enabled() {
 		paths = append(paths, c.TLS.Key, filepath.Join(filepath.Dir(c.TLS.CA), "ca-key.pem"))
 	}
@@ -70,4 +75,19 @@ func (c Config) privatePaths() []string {
 		paths = append(paths, h.HeaderFile)
 	}
 	return paths
+}
+
+// joinTokenDirs lists the directories in which the user's launchers store the join tokens of all their pools.
+func (c Config) joinTokenDirs() (dirs []string) {
+	if home, err := os.UserHomeDir(); err == nil {
+		dirs = append(dirs, filepath.Join(home, defaultStateDir, tunnel.TokensDir))
+	}
+	if state := os.Getenv("XDG_STATE_HOME"); state != "" {
+		dirs = append(dirs, filepath.Join(state, tunnel.TokensDir))
+	}
+	// The launcher may have other variables than its nodes.
+	if dir := filepath.Dir(filepath.Dir(c.joinTokenFile)); filepath.Base(dir) == tunnel.TokensDir {
+		dirs = append(dirs, dir)
+	}
+	return dirs
 }

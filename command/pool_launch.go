@@ -245,7 +245,7 @@ func newLauncher(p sheaf.PoolStatus, node launch.Node, ssh *launch.SSH) (launch.
 		return nil, fmt.Errorf("find the agent's own binary: %w", err)
 	}
 	state := cmp.Or(os.Getenv("XDG_STATE_HOME"), "~/.local/state")
-	dir, err := hostpath.Abs(userfile.ExpandHome(cmp.Or(l.Dir, filepath.Join(state, "sheaf-pools"))))
+	dir, err := hostpath.Abs(userfile.ExpandHome(cmp.Or(l.Dir, filepath.Join(state, tunnel.TokensDir))))
 	return &launch.Slurm{Node: node, Sbatch: l.Sbatch, Binary: binary, Dir: filepath.Join(dir, p.Group)}, err
 }
 

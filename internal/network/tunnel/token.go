@@ -19,6 +19,8 @@ const (
 	tokenPrefix = "sheaf-join-1."
 	// MaxToken is the maximum length of a token. One CA certificate takes less than 1 KiB of it.
 	MaxToken = 64 << 10
+	// TokensDir is the name of the directory in which launchers store tokens, each in a directory of its pool. Clients hide it.
+	TokensDir = "sheaf-pools"
 )
 
 // Token is everything that a transient client needs to join.
