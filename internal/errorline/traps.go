@@ -48,6 +48,7 @@ func FindTraps(scripts []string) (traps Traps) {
 }
 
 // Join appends the last lines of stderr to the one before them, as far as traps have printed them. So the last line has the cause.
+// It also applies [JoinExcerpt].
 func (t Traps) Join(stderr string) string {
 	rest, trailer := strings.TrimRight(stderr, "\n"), ""
 	for {
@@ -58,9 +59,9 @@ func (t Traps) Join(stderr string) string {
 		rest, trailer = strings.TrimRight(rest[:i], "\n"), "; "+rest[i+1:]+trailer
 	}
 	if trailer == "" {
-		return stderr
+		return JoinExcerpt(stderr)
 	}
-	return rest + trailer + "\n"
+	return strings.TrimSuffix(JoinExcerpt(rest), "\n") + trailer + "\n"
 }
 
 // printed returns the lines that some commands print, and the functions that they call. It uses up those functions.

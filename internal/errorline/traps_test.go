@@ -15,6 +15,13 @@ func TestTraps(t *testing.T) {
 		{`trap 'rm -f tmp' EXIT; echo bad sample >&2`, "start\nbad sample\n", "bad sample"},
 		{`trap 'echo $x' EXIT`, "start\nbad\n", "bad"},
 		{`trap 'echo "E: $BASH_COMMAND failed"' ERR`, "start\nE: no index\nE: ls failed\n", "E: no index; E: ls failed"},
+		{`psql -f a.sql`, "BEGIN\nERROR:  no table \"t\"\nLINE 1: select * from t\n                      ^\n",
+			`ERROR:  no table "t"; LINE 1: select * from t`},
+		{`trap 'echo bye >&2' EXIT`, "a.c:1:5: error: no x\n    1 | f(x);\n      |   ^~\nbye\n", "a.c:1:5: error: no x; 1 | f(x);; bye"},
+		{`true`, "Error: no x\n  f(x)\n    ^\n", "Error: no x"},
+		{`true`, "bad x\n    ^", "bad x"},
+		{`true`, "start\nbad ^\n", "bad ^"},
+		{`true`, "^\n", "^"},
 		{`def trap (:`, "start\nbad\n", "bad"},
 		{"# trap \n" + strings.Repeat("(", 1<<20), "start\nbad\n", "bad"},
 	} {
