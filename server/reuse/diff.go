@@ -60,7 +60,7 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, 
 		if err := d.index(ctx, m, d.outputs, earlier, sheaf.TaskKey(planned), stamped); err != nil {
 			return err
 		}
-		if changed := changedFacts(Facts(d.last), planned); len(changed) > 0 {
+		if changed := changedFacts(job, Facts(d.last), planned); len(changed) > 0 {
 			d.taskChange = "changed task since run " + string(d.last.ID) + ": " + strings.Join(changed, ", ")
 		} else if previous := d.last.Job.Count; job.Split == nil && previous != job.Count {
 			d.taskChange = fmt.Sprintf("changed count: it was %d in run %s", previous, d.last.ID)

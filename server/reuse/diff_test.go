@@ -25,3 +25,24 @@ func TestReasonOfUnchangedFiles(t *testing.T) {
 		}
 	}
 }
+
+// TestChangedShell: an edited script was reported as task.config.args, which its jobspec does not have.
+func TestChangedShell(t *testing.T) {
+	job := func(script, name string, env map[string]string) *sheaf.Job {
+		return &sheaf.Job{Task: sheaf.Task{Driver: "exec", Env: env, Config: map[string]any{"args": []any{"-c", script, name}}}}
+	}
+	for _, c := range []struct {
+		before, after *sheaf.Job
+		want          []string
+	}{
+		{job("a", sheaf.ShellName, nil), job("b", sheaf.ShellName, nil), []string{"shell"}},
+		{job("a", sheaf.ShellName, nil), job("b", sheaf.ShellName, map[string]string{"SHEAF_VALUE_1": "x"}), []string{"shell"}},
+		{job("a", sheaf.ShellName, nil), job("a", sheaf.ShellName, map[string]string{"X": "x"}), []string{"task.env.X"}},
+		{job("a", "sh", nil), job("b", "sh", nil), []string{"task.config.args"}},
+	} {
+		got := changedFacts(c.after, sheaf.TaskFacts(c.before, "", 1), sheaf.TaskFacts(c.after, "", 1))
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%+v: got %q, want %q", c.after.Task, got, c.want)
+		}
+	}
+}

@@ -40,7 +40,7 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Node
 	if err != nil || outcome != "" {
 		return []string{outcome}, err
 	}
-	if changed := changedFacts(Facts(d.last), Facts(r)); len(changed) > 0 {
+	if changed := changedFacts(r.Job, Facts(d.last), Facts(r)); len(changed) > 0 {
 		return []string{"changed task since run " + string(d.last.ID) + ": " + strings.Join(changed, ", ")}, nil
 	}
 	if previous := d.last.Job.Count; r.Job.Split == nil && previous != r.Job.Count {
@@ -65,13 +65,15 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Node
 }
 
 // changedFacts is [sheaf.ChangedFacts] in the terms of the jobspec, whose shell becomes a command and variables.
-func changedFacts(before, after []sheaf.TaskFact) []string {
+func changedFacts(job *sheaf.Job, before, after []sheaf.TaskFact) []string {
 	names := sheaf.ChangedFacts(before, after)
-	isOfShell := func(name string) bool { return strings.HasPrefix(name, "task.env."+shellscript.ValuePrefix) }
+	isOfShell := func(name string) bool {
+		return strings.HasPrefix(name, "task.env."+shellscript.ValuePrefix) || name == "task.config.args" && job.Task.IsShell()
+	}
 	if !slices.ContainsFunc(names, isOfShell) {
 		return names
 	}
-	return append(slices.DeleteFunc(names, func(name string) bool { return isOfShell(name) || name == "task.config.args" }), "shell")
+	return append(slices.DeleteFunc(names, isOfShell), "shell")
 }
 
 // previousOutcome describes how the same partition ended in earlier runs of the same task, or returns "" if there was
