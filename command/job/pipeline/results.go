@@ -46,7 +46,11 @@ func CheckBucket(ui *output.UI, jobs []*sheaf.Job, dest *bucket.Prefix) error {
 // findWriters returns the jobs that write to -o.
 func findWriters(ui *output.UI, jobs []*sheaf.Job) ([]*sheaf.Job, error) {
 	writers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !hasResults(job) })
-	if len(writers) == 0 {
+	switch {
+	case len(writers) > 0:
+	case slices.ContainsFunc(jobs, func(job *sheaf.Job) bool { return len(job.Results()) > 0 }):
+		ignored.Intermediate.WarnOf(ui, "-o")
+	default:
 		ignored.NoOutputs.WarnOf(ui, "-o")
 	}
 	for _, writer := range writers {

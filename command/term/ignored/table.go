@@ -58,6 +58,7 @@ var (
 	Jobspec         = rule("with a jobspec, which always reuses finished partitions", "resume")
 	NoSecondAttempt = rule(": this run cannot be resumed\nname items before --, or add -retries")
 	NoOutputs       = rule(": no job has an output")
+	Intermediate    = rule(": the outputs of the jobs that run are all intermediate\nto get one, remove its intermediate = true")
 	UnsetVariable   = rule(": the variable is not set")
 	TaskVariable    = rule("on task %q of job %q, which sets it\nuse a variable of the jobspec, and -var")
 )
