@@ -1,6 +1,7 @@
 package jobspec
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -129,7 +131,7 @@ func (c *checker) itemReference(path, name string) {
 	reference, columns, hint := hclReference(name), s.Columns(), ""
 	switch {
 	case isColumn && columns != nil:
-		hint = didYouMean(column, columns)
+		hint = cmp.Or(shard.ListHint(columns), didYouMean(column, columns))
 	case isColumn:
 		hint = `it needs rows = "FILE" or sweep = { NAME = [VALUE] } in split`
 	case len(known) == 0:

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,5 +47,17 @@ func TestValidSplitsRun(t *testing.T) {
 	})
 	if valid == 0 {
 		t.Error("got no valid split, want some")
+	}
+}
+
+// TestColumnOfList: a table named .txt is a list of lines, and the hint was only "known: 1".
+func TestColumnOfList(t *testing.T) {
+	for want, columns := range map[string][]string{"is named .csv": {"1"}, "known: 1, 2": {"1", "2"}, "known: id": {"id"}} {
+		job := &sheaf.Job{Name: "j", Split: &sheaf.Split{Rows: &sheaf.Rows{File: "t.txt", Columns: columns, Values: [][]string{columns}}},
+			Task: sheaf.Task{Name: "t", Driver: "exec", Config: map[string]any{"command": "echo", "args": []any{"${row.sample}"}}}}
+		Defaults(job)
+		if found := validate(job, schema.BuiltIn(), false); len(found) != 1 || !strings.Contains(found[0].Hint, want) {
+			t.Errorf("%q: got %v, want a hint with %q", columns, found, want)
+		}
 	}
 }

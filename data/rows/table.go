@@ -3,6 +3,7 @@ package rows
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -377,7 +379,8 @@ func (t *Table) Select(names []string) (positions []int, err error) {
 			i = slices.IndexFunc(columns, func(column string) bool { return sheaf.VariableName(column) == name })
 		}
 		if i < 0 {
-			return nil, invalid(t.Rows.File, 0, fmt.Sprintf("has no column %q", name), fmt.Sprintf("its columns are %.40q", columns))
+			hint := cmp.Or(shard.ListHint(columns), fmt.Sprintf("its columns are %.40q", columns))
+			return nil, invalid(t.Rows.File, 0, fmt.Sprintf("has no column %q", name), hint)
 		}
 		positions = append(positions, i)
 	}

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,9 +59,17 @@ func checkGroupColumn(s *sheaf.Split) error {
 			"keep one: each group is one partition")
 	case len(columns) > 0 && !slices.Contains(columns, s.GroupBy):
 		return invalid("split.group_by", fmt.Sprintf("group_by %q is not a column", s.GroupBy),
-			"with rows or a sweep, it names one of "+strings.Join(columns, ", "))
+			cmp.Or(ListHint(columns), "with rows or a sweep, it names one of "+strings.Join(columns, ", ")))
 	}
 	return nil
+}
+
+// ListHint returns the hint for a missing column if the columns are those of a file that was read as a list of lines, and "" otherwise.
+func ListHint(columns []string) string {
+	if !slices.Equal(columns, []string{"1"}) {
+		return ""
+	}
+	return `each line is one value, in the column "1", unless the file is named .csv, .tsv or .jsonl: rename it, or set its separator`
 }
 
 // checkColumns checks the names of values. Only the columns of a table may share a variable: another program chose them.
