@@ -46,7 +46,7 @@ func watchDigests(t *testing.T, c *cluster, maxLevel int) *digestChecker {
 					d.add(t, s.Name, st)
 				}
 				if l, err := harness.Probe(stale.Levels); err == nil && l.Level > maxLevel && !d.mayRise.Load() {
-					t.Errorf("%s is at level %d before all servers support it", s.Name, l.Level)
+					t.Errorf("%s is at level %d before all servers and clients support it", s.Name, l.Level)
 					return
 				}
 			}

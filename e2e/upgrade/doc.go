@@ -5,9 +5,9 @@
 // state of 0.3.0 and later: the journals of `agent run`, the lists of -done, the records of -portable, the mirrors of -via, the outputs of
 // pipelines, and the results that Python has kept.
 //
-// Only the last release also works together with this version. Its cluster is upgraded one agent at a time while it works, and each agent
-// can go back until the level rises. Its clients, regions and commands work with those of this version, and it continues from the local
-// state that this version has written.
+// Only the last release also works together with this version. Its cluster is upgraded one agent at a time while it works. The level
+// rises with the last server or client, and until then each agent can go back. The release's clients, regions and commands work with those
+// of this version, and it continues from the local state that this version has written.
 //
 // A peer below [github.com/sheaf-run/agent/internal/level.Floor] is rejected with a message that names the level, and no work is lost.
 //

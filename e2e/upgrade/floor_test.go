@@ -47,8 +47,8 @@ func countRejections(a *harness.Agent, peers ...string) (n int) {
 }
 
 // TestFloorStopsNewLeader: while another server is held below the floor, a server of this version that wins an election names that
-// server and hands the leadership back. It leaves the log as the held servers can read it, so the cluster keeps working. The level rises
-// once all servers are replaced.
+// server and hands the leadership back. It leaves the log as the held servers can read it, so the cluster keeps working. The level rises to
+// the floor once all servers are replaced, and further once the client is.
 func TestFloorStopsNewLeader(t *testing.T) {
 	t.Parallel()
 	c := newHeldCluster(t, harness.ClusterConfig{Servers: 3, Clients: 1})
@@ -67,7 +67,8 @@ func TestFloorStopsNewLeader(t *testing.T) {
 	}
 	digests.mayRise.Store(true)
 	c.upgradeHeld(c.Servers[0])
-	c.restart(c.Clients[0], harness.Binary) // new jobs have defaults that it would ignore
+	c.waitLevel(level.Floor)
+	c.restart(c.Clients[0], harness.Binary)
 	c.waitLevel(level.Newest)
 	w.waitProgress()
 	digests.waitCompared()

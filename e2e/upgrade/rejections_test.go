@@ -58,7 +58,7 @@ func (c *cluster) restoreForeign(snapshot []byte, source *cluster) {
 		secret, _, err := a.API.Secret(ctx, "default", "word", api.Read{})
 		return secret, err
 	})
-	c.waitLevel(level.Newest)
+	c.waitLevelBetween(level.Floor, level.Newest) // the clients in the snapshot hold it back until they count as down
 }
 
 // checkDowngradeRejected checks that the earlier release rejects the data directory of a newer level, and changes nothing in it.

@@ -33,6 +33,7 @@ var releases = []*release{
 	{version: "0.7.0", commit: "0170c78d75692d9c64df2684bb809e29958ce6e0", level: level.Chains},
 	{version: "0.8.0", commit: "89c67134e5428a573e2366fbe4d3905472cc3bd6", level: level.Slices},
 	{version: "0.9.0", commit: "c558c36eeddee29cd27d4b1d29206238e73cbdb6", level: level.Shares},
+	{version: "0.10.0", commit: "7bd51e0037379d45a427ada09de225393725d9a7", level: level.Samples},
 }
 
 // lastRelease is the only one whose agents and commands work together with those of this version.

@@ -106,8 +106,10 @@ func TestOutputsStayReusable(t *testing.T) {
 		triggered("after an edit", 2)
 		if from == lastRelease {
 			c.restart(c.Clients[0], from.agent)
-			triggered("with the old client", 2) // only a job from before the upgrade can run there
+			runAll("with the old client", true)
+			triggered("with the old client", 2)
 			put("a", "a,3\n")
+			runAll("with the old client, after an edit", false) // no default needs the new level
 			triggered("with the old client, after an edit", 3)
 		}
 	})

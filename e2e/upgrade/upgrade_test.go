@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,9 +22,9 @@ type order struct {
 	leaderLast   bool // upgrade the servers that follow before the one that leads
 }
 
-// TestUpgrade: a cluster of the last release is upgraded one agent at a time while it works. No run is lost or fails. The level of the
-// log stays until all servers support the next one, and until then each can go back. Afterwards the cluster takes a transient client,
-// and with -long it joins a federation.
+// TestUpgrade: a cluster of the last release is upgraded one agent at a time while it works, with default settings. No run is lost or
+// fails, and the quickstart's job runs after each restart. The level of the log stays until all servers and clients support the next one,
+// and until then each can go back. The cluster also takes a transient client, and with -long it joins a federation.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	orders := []order{
@@ -48,12 +49,13 @@ type rollingUpgrade struct {
 	*workload
 	newerSnapshot []byte // snapshot of another cluster, at the newest level
 	memberToken   string // token that may only use jobs
+	quickstart    *quickstart
 }
 
 func upgradeAll(t *testing.T, from *release, o order) {
 	c := startCluster(t, from, 3, 2)
 	u := &rollingUpgrade{t: t, cluster: c, digestChecker: watchDigests(t, c, from.level),
-		workload: startWorkload(t, c, from.agent, harness.Binary), memberToken: c.createMemberToken()}
+		workload: startWorkload(t, c, from.agent, harness.Binary), memberToken: c.createMemberToken(), quickstart: newQuickstart(t)}
 	sibling := c.startSibling()
 	sibling.waitLevel(level.Newest)
 	u.newerSnapshot = sibling.saveSnapshot()
@@ -61,7 +63,8 @@ func upgradeAll(t *testing.T, from *release, o order) {
 	u.waitProgress()
 	old := u.finishedRuns()
 	if o.clientsFirst {
-		u.upgradeClients(func() {})
+		u.upgradeFirstClient()
+		u.upgradeLastClient()
 	}
 
 	first := u.nextServer(o)
@@ -73,19 +76,35 @@ func upgradeAll(t *testing.T, from *release, o order) {
 	}
 	u.checkMixedLeaders(first)
 	u.restart(u.nextServer(o), harness.Binary)
-	if from.hasOlderLevel() {
-		u.upgradeLastServer(u.nextServer(o), first)
-	} else {
-		u.restart(u.nextServer(o), harness.Binary)
-	}
-	switch {
-	case o.clientsFirst:
+	last := u.nextServer(o)
+	u.checkLevelWaitsWhileDown(last)
+	if o.clientsFirst {
+		u.mayRise.Store(true)
+		if from.hasOlderLevel() {
+			u.raiseLevelWhileDown(first, last)
+		}
+		u.restart(last, harness.Binary)
+		u.waitLevel(level.Newest)
 		u.checkTransientClient()
 		u.joinFederation(old)
-	case harness.Long:
-		u.upgradeClients(func() { u.checkTransientClient(); u.joinFederation(old) })
-	default:
-		u.upgradeClients(func() { u.checkTransientClient(); u.checkDowngrade(u.Servers[0]) })
+	} else {
+		u.restart(last, harness.Binary)
+		u.quickstart.check(c, from.agent)
+		u.checkClientsHoldLevel()
+		u.upgradeFirstClient()
+		u.checkClientsHoldLevel()
+		u.checkTransientClient()
+		if harness.Long {
+			u.joinFederation(old)
+		} else {
+			u.checkDowngrade(u.Servers[0])
+		}
+		u.upgradeLastClient()
+		u.waitLevel(level.Newest)
+		u.quickstart.check(c, harness.Binary)
+		if from.hasOlderLevel() {
+			u.checkDowngradeRejected(u.Servers[0])
+		}
 	}
 
 	u.checkStable()
@@ -96,6 +115,13 @@ func upgradeAll(t *testing.T, from *release, o order) {
 	u.checkAll()
 	u.checkCommittedOnce()
 	sibling.restoreForeign(before, c)
+}
+
+// restart restarts an agent with a binary, and then runs the quickstart's job.
+func (u *rollingUpgrade) restart(a *harness.Agent, binary string) {
+	u.t.Helper()
+	u.cluster.restart(a, binary)
+	u.quickstart.check(u.cluster, harness.Binary)
 }
 
 // nextServer returns the server to upgrade next: among those of the last release, the leader or one that follows.
@@ -142,39 +168,44 @@ func (u *rollingUpgrade) checkMixedLeaders(upgraded *harness.Agent) {
 	u.checkStable()
 }
 
-// upgradeLastServer upgrades the last server. The level waits for it, also while it is down and while its operator keeps the
-// way back open.
-func (u *rollingUpgrade) upgradeLastServer(last, down *harness.Agent) {
-	t := u.t
-	t.Helper()
-	waitBlocked := func(alive bool) {
-		t.Helper()
-		harness.WaitFor(t, "the level waits for "+last.Name, func() bool {
-			l, err := harness.TryQuery(u.Cluster, func(ctx context.Context, a *harness.Agent) (api.Levels, error) {
-				return a.API.Levels(ctx)
-			})
-			return err == nil && l.Level == u.from.level && len(l.Waits) == 1 &&
-				strings.HasPrefix(l.Waits[0].ID, last.Name) && l.Waits[0].Alive == alive
-		})
-	}
+// checkLevelWaitsWhileDown stops the last server of the release. Work continues, and the level waits for that server.
+func (u *rollingUpgrade) checkLevelWaitsWhileDown(last *harness.Agent) {
+	u.t.Helper()
 	last.Stop()
-	waitBlocked(false)
-	u.checkStable()
-	body := last.Body
-	last.Body = strings.Replace(body, "server {", fmt.Sprint("server {\nmax_level = ", u.from.level), 1)
-	u.restart(last, harness.Binary)
-	last.Body = body
-	waitBlocked(true)
-	u.restart(last, u.from.agent)
-	u.waitCompared()
-	u.mayRise.Store(true)
-	if harness.Long {
-		u.raiseLevelWhileDown(down, last)
+	if u.from.hasOlderLevel() {
+		u.waitLevelHeldBy(last, false)
 	}
-	u.restart(last, harness.Binary)
-	start := time.Now()
-	u.waitLevel(level.Newest)
-	t.Logf("all servers reached the next level %s after the last one was healthy", time.Since(start).Round(time.Millisecond))
+	u.checkStable()
+	if harness.Long {
+		u.restart(last, u.from.agent)
+	}
+}
+
+// waitLevelHeldBy waits until the leader says that a server keeps the log at the level of the release.
+func (c *cluster) waitLevelHeldBy(server *harness.Agent, alive bool) {
+	c.T.Helper()
+	harness.WaitFor(c.T, "the level waits for "+server.Name, func() bool {
+		l, err := harness.TryQuery(c.Cluster, func(ctx context.Context, a *harness.Agent) (api.Levels, error) { return a.API.Levels(ctx) })
+		isServer := func(w api.LevelWait) bool { return strings.HasPrefix(w.ID, server.Name) && w.Alive == alive }
+		return err == nil && l.Level == c.from.level && slices.ContainsFunc(l.Waits, isServer)
+	})
+}
+
+// checkClientsHoldLevel checks that `agent operator level` names the clients of the last release and no other agent, once all servers are
+// upgraded. The digestChecker notices if the level rises.
+func (u *rollingUpgrade) checkClientsHoldLevel() {
+	u.t.Helper()
+	if !u.from.hasOlderLevel() {
+		return
+	}
+	var got harness.Result
+	if !harness.Eventually(harness.Timeout, func() bool {
+		got = u.Leader().Run("operator", "level")
+		isMisreported := func(a *harness.Agent) bool { return strings.Contains(got.Stdout, a.Name) != (a.Binary == u.from.agent) }
+		return got.Code == 0 && !slices.ContainsFunc(u.All(), isMisreported)
+	}) {
+		u.t.Fatalf("got\n%s%s\nwant the names of the clients of %s, and of no other agent", got.Stdout, got.Stderr, u.from.version)
+	}
 }
 
 // raiseLevelWhileDown upgrades the last server while another one is down, which had reported that it supports the next level. That
@@ -223,7 +254,7 @@ func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 // with that data, unless the level has risen.
 func (u *rollingUpgrade) checkDowngrade(s *harness.Agent) {
 	u.t.Helper()
-	if u.from.hasOlderLevel() {
+	if u.from.hasOlderLevel() && u.mayRise.Load() {
 		u.checkDowngradeRejected(s)
 		return
 	}
@@ -232,9 +263,8 @@ func (u *rollingUpgrade) checkDowngrade(s *harness.Agent) {
 	u.restart(s, harness.Binary)
 }
 
-// upgradeClients upgrades the clients. Outputs move between clients of different versions, and a client can go back.
-// halfway is called while one client is still of the last release.
-func (u *rollingUpgrade) upgradeClients(halfway func()) {
+// upgradeFirstClient upgrades one of the two clients. It can go back.
+func (u *rollingUpgrade) upgradeFirstClient() {
 	u.t.Helper()
 	u.restart(u.Clients[0], harness.Binary)
 	if harness.Long {
@@ -245,9 +275,16 @@ func (u *rollingUpgrade) upgradeClients(halfway func()) {
 		u.checkStable()
 		u.restart(u.Clients[0], harness.Binary)
 	}
-	halfway()
+}
+
+// upgradeLastClient moves outputs between the clients of both versions, and then upgrades the second. Only a ready client holds the level
+// back, so if no server does, the level may rise as soon as that client has stopped.
+func (u *rollingUpgrade) upgradeLastClient() {
+	u.t.Helper()
 	u.drain(u.Clients[0])
 	u.drain(u.Clients[1])
+	u.waitLevel(u.from.level)
+	u.mayRise.Store(!slices.ContainsFunc(u.Servers, func(s *harness.Agent) bool { return s.Binary == u.from.agent }))
 	u.restart(u.Clients[1], harness.Binary)
 }
 
@@ -272,11 +309,16 @@ func (c *cluster) drain(a *harness.Agent) {
 // waitLevel waits until all servers are at a level.
 func (c *cluster) waitLevel(want int) {
 	c.T.Helper()
+	c.waitLevelBetween(want, want)
+}
+
+func (c *cluster) waitLevelBetween(lowest, highest int) {
+	c.T.Helper()
 	for _, s := range c.Servers {
 		stale := staleClient(s)
-		harness.WaitFor(c.T, fmt.Sprint(s.Name, " reaches level ", want), func() bool {
+		harness.WaitFor(c.T, fmt.Sprint(s.Name, " reaches level ", lowest), func() bool {
 			l, err := harness.Probe(stale.Levels)
-			return err == nil && l.Level == want
+			return err == nil && lowest <= l.Level && l.Level <= highest
 		})
 	}
 }
