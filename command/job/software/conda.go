@@ -2,15 +2,19 @@ package software
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf/lazy"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // condaScript creates an environment. It copies files instead of linking them, because they are made read-only afterwards. It uses a
@@ -19,6 +23,9 @@ import (
 //
 // If the activation does more than set conda's own variables, each task runs it, with bash as under micromamba run. It also runs once
 // here, because some scripts create files at their first use.
+//
+// Its text is part of the identity of jobs, so any change repeats their finished work. Its first argument adds the links that only
+// some users need.
 const condaScript = `link() {
   mkdir -p ".sheaf-home/$2"
   for name in $3; do
@@ -31,7 +38,7 @@ link "$HOME" . '.condarc .mambarc .netrc .config .pip'
 link "$HOME/.conda" .conda '.condarc condarc condarc.d'
 link "$HOME/.mamba" .mamba '.mambarc mambarc mambarc.d'
 link "${MAMBA_ROOT_PREFIX:-$root}" mamba '.condarc condarc condarc.d .mambarc'
-export HOME="$PWD/.sheaf-home" MAMBA_ROOT_PREFIX="$PWD/.sheaf-home/mamba" CONDA_PKGS_DIRS="$PWD/.sheaf-home/mamba/pkgs"
+%sexport HOME="$PWD/.sheaf-home" MAMBA_ROOT_PREFIX="$PWD/.sheaf-home/mamba" CONDA_PKGS_DIRS="$PWD/.sheaf-home/mamba/pkgs"
 rmdir "$SHEAF_SETUP_DIR"
 micromamba create --yes --always-copy --prefix "$SHEAF_SETUP_DIR" --file %s >/dev/null
 clean() { env -i PATH="$PATH" HOME="$HOME" TMPDIR="${TMPDIR:-/tmp}" "$@"; }
@@ -52,6 +59,15 @@ if grep -vE '^$|^(export )?(PS1|PATH|CONDA_(PREFIX|DEFAULT_ENV|SHLVL|PROMPT_MODI
 fi
 `
 
+// homeLink adds a path of the user's home to the temporary one. Its arguments are the path and its directory.
+const homeLink = `if [ -e "$HOME"/%[1]s ] && [ ! -e .sheaf-home/%[1]s ]; then
+  mkdir -p .sheaf-home/%[2]s; ln -s "$HOME"/%[1]s .sheaf-home/%[1]s
+fi
+`
+
+// condaLogins are the directories in which micromamba finds those of `micromamba auth login` and `anaconda login`.
+var condaLogins = []string{".mamba/auth", ".continuum/anaconda-client/tokens"}
+
 // condaLock matches the names by which micromamba recognizes the format of conda-lock.
 var condaLock = lazy.Regexp(`-lock\.ya?ml$`)
 
@@ -61,17 +77,16 @@ func Conda(file string) (*Preset, error) {
 		return nil, fmt.Errorf("%q is a directory\nname a file such as environment.yml, which `conda env export` writes", file)
 	}
 	name := filepath.Base(file)
-	p := &Preset{Installer: "micromamba", dir: filepath.Dir(file), script: fmt.Sprintf(condaScript, phrase.ShellQuote("./"+name))}
+	p := &Preset{Installer: "micromamba", dir: filepath.Dir(file)}
 	text, _ := p.read(name) // addList reports the error
 	p.List = file
 	p.Locked = condaLock.MatchString(name) || strings.Contains(text, "@EXPLICIT")
-	var environment struct{ Channels []string }
-	_ = yaml.Unmarshal([]byte(text), &environment) // other formats have no channels, and micromamba reports errors
-	p.channels = environment.Channels
-	if err := p.addList(name, true); err != nil {
+	channels := parseChannels(text)
+	p.script = fmt.Sprintf(condaScript, homeLinks(slices.Concat(channels, configuredChannels())), phrase.ShellQuote("./"+name))
+	if err := p.addList(name, yamlRequirements); err != nil {
 		return nil, err
 	}
-	for _, channel := range p.channels {
+	for _, channel := range channels {
 		if err := p.addChannel(channel); err != nil {
 			return nil, fmt.Errorf("channel %q of %s: %w", channel, file, err)
 		}
@@ -80,9 +95,62 @@ func Conda(file string) (*Preset, error) {
 	return p, nil
 }
 
+// parseChannels returns the channels of an environment or a configuration file.
+func parseChannels(text string) []string {
+	var file struct{ Channels []string }
+	_ = yaml.Unmarshal([]byte(text), &file) // other formats have no channels, and micromamba reports errors
+	return file.Channels
+}
+
+// configuredChannels returns the channels of the user's configuration files.
+func configuredChannels() (channels []string) {
+	for _, name := range slices.Sorted(maps.Keys(envvar.InstallerSettings(os.Environ()))) {
+		if filepath.IsAbs(name) {
+			data, _ := userfile.ReadFile(name, maxListBytes) // micromamba reports errors
+			channels = append(channels, parseChannels(toText(data))...)
+		}
+	}
+	return channels
+}
+
+// homeLinks returns the commands that give micromamba the user's logins, and the channels that begin with "~/".
+func homeLinks(channels []string) string {
+	paths := slices.DeleteFunc(slices.Clone(condaLogins), func(name string) bool { return !exists(userfile.ExpandHome("~/" + name)) })
+	for _, channel := range channels {
+		if name, ok := strings.CutPrefix(localPath(channel), "~/"); ok && filepath.IsLocal(name) {
+			paths = append(paths, path.Clean(name))
+		}
+	}
+	var script []byte
+	for _, name := range paths {
+		script = fmt.Appendf(script, homeLink, phrase.ShellQuote(name), phrase.ShellQuote(path.Dir(name)))
+	}
+	return string(script)
+}
+
+// yamlRequirements returns the items of all lists in a YAML file, other than its channels.
+func yamlRequirements(text string) (found []listEntry) {
+	var visit func(*yaml.Node)
+	visit = func(parent *yaml.Node) {
+		for i, n := range parent.Content {
+			switch {
+			case parent.Kind == yaml.MappingNode && i%2 == 1 && parent.Content[i-1].Value == "channels":
+			case parent.Kind == yaml.SequenceNode && n.Kind == yaml.ScalarNode:
+				found = append(found, listEntry{n.Line, n.Value})
+			default:
+				visit(n)
+			}
+		}
+	}
+	var root yaml.Node
+	_ = yaml.Unmarshal([]byte(text), &root) // as in parseChannels
+	visit(&root)
+	return found
+}
+
 // addChannel adds the packages of a channel with a relative path, and watches those of one with an absolute path.
 func (p *Preset) addChannel(channel string) error {
-	dir := localPath(channel)
+	dir := userfile.ExpandHome(localPath(channel))
 	if path.IsAbs(dir) && exists(dir) {
 		p.watch(dir)
 		platforms, _ := os.ReadDir(dir) // micromamba reports errors

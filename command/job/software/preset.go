@@ -43,9 +43,8 @@ type Preset struct {
 	Unsent    []string // files with settings that the installer does not get
 	Variables []string // those that the lists refer to, and that the installer expands
 
-	dir      string // has the package lists
-	script   string
-	channels []string // of conda
+	dir    string // has the package lists
+	script string
 }
 
 // File is a file that the installer needs.
@@ -198,8 +197,22 @@ var (
 	localDirectory = lazy.Regexp(`^\.\.?($|[/\[])`)
 )
 
-// addList adds a list of requirements, and the files that it names. In YAML, requirements are items of a list.
-func (p *Preset) addList(name string, yaml bool) error {
+// listEntry is a requirement or an option in a package list. It may end with a comment.
+type listEntry struct {
+	line int // from 1
+	text string
+}
+
+// lineRequirements returns the entries of a requirements file.
+func lineRequirements(text string) (found []listEntry) {
+	for i, line := range strings.Split(text, "\n") {
+		found = append(found, listEntry{i + 1, line})
+	}
+	return found
+}
+
+// addList adds a list of requirements, and the files that it names.
+func (p *Preset) addList(name string, parse func(text string) []listEntry) error {
 	added, err := p.add(name)
 	if !added || err != nil {
 		return err
@@ -210,11 +223,9 @@ func (p *Preset) addList(name string, yaml bool) error {
 		return err
 	}
 	lines := strings.Split(text, "\n")
-	for i, line := range lines {
-		line, ok := p.requirementOnLine(line, yaml)
-		if !ok {
-			continue
-		}
+	for _, r := range parse(text) {
+		i := min(r.line, len(lines)) - 1 // YAML knows other line breaks too
+		line := strings.TrimSpace(comment.ReplaceAllString(r.text, ""))
 		sent := line
 		if strings.HasPrefix(line, "-") || !packageRequirement.MatchString(line) {
 			err = p.addRequirement(path.Dir(name), line)
@@ -234,17 +245,6 @@ func (p *Preset) addList(name string, yaml bool) error {
 	return nil
 }
 
-// requirementOnLine returns a line of a list without its comment. In YAML, only list items other than channels are requirements.
-func (p *Preset) requirementOnLine(line string, yaml bool) (requirement string, ok bool) {
-	line = strings.TrimSpace(comment.ReplaceAllString(line, ""))
-	if !yaml {
-		return line, true
-	}
-	line, isItem := strings.CutPrefix(line, "- ")
-	line = strings.Trim(line, ` "'`)
-	return line, isItem && !slices.Contains(p.channels, line)
-}
-
 // addRequirement adds the files that a line of a list in dir refers to: other lists, and directories of packages.
 func (p *Preset) addRequirement(dir, line string) (err error) {
 	option, value := "", line
@@ -261,7 +261,7 @@ func (p *Preset) addRequirement(dir, line string) (err error) {
 	case path.IsAbs(value):
 		p.watch(value)
 	case option == "-r" || option == "-c":
-		err = p.addList(path.Join(dir, value), false)
+		err = p.addList(path.Join(dir, value), lineRequirements)
 	case option == "-f":
 		_, err = p.add(path.Join(dir, value))
 		if errors.Is(err, fs.ErrNotExist) {

@@ -1,6 +1,7 @@
 package software
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -68,10 +69,17 @@ func TestFiles(t *testing.T) {
 		{files{"e/env.yml": "dependencies:\n  - python\n  - pip:\n    - \"-r pip.txt\"\n", "e/pip.txt": ""}, "[env.yml pip.txt]"},
 		{files{"e/env.yml": "channels:\n  - ./c\n  - bioconda\n", "e/c/noarch/repodata.json": "", "e/c/noarch/a.conda": "", "e/c/x": ""},
 			"[env.yml c/noarch/a.conda c/noarch/repodata.json]"},
+		{files{"e/env.yml": "dependencies: [python, {pip: [-r a.txt, '-r b.txt']}]", "e/a.txt": "", "e/b.txt": ""}, "[env.yml a.txt b.txt]"},
+		{files{"e/env.yml": "dependencies:\n  - pip: [a, DIR/b.whl]\nvariables:\n  A: |\n    - -r text\n", "b.whl": ""},
+			"[env.yml .sheaf-files/1/b.whl .sheaf-files/2/env.yml]"},
+		{files{"e/env.yml": "dependencies:\n  - pip: [-r none.txt]"}, "env.yml:2: "},
+		{files{"e/env.yml": "@EXPLICIT\nhttps://x/a.conda"}, "[env.yml]"},
+		{files{"e/env.yml": "channels: [~/c]", "c/noarch/repodata.json": ""}, "[env.yml .sheaf-files/1]"},
 		{files{"e/env.yml": "channels: [./none]"}, `channel "./none" of`},
 		{files{"e/env.yml": "channels: ['file://DIR/c']", "c/noarch/repodata.json": ""}, "[env.yml .sheaf-files/1]"},
 	} {
 		dir := project(t, c.files)
+		t.Setenv("HOME", dir)
 		p, err := Python(dir, []string{"python main.py {} | sort"})
 		if _, conda := c.files["e/env.yml"]; conda {
 			p, err = Conda(filepath.Join(dir, "e", "env.yml"))
@@ -86,6 +94,28 @@ func TestFiles(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%q: got %s, want %s", c.files, got, c.want)
+		}
+	}
+}
+
+// TestCondaIdentity: the command of a setup is part of the identity of a job, so it changes only for those who need more of their home.
+func TestCondaIdentity(t *testing.T) {
+	const released = "c3f8459982cecbbb" // of the command in 0.10.0
+	for _, c := range []struct{ name, content, link string }{
+		{".condarc", "channels: [bioconda]\npkgs_dirs: [~/pkgs]", ""},
+		{".condarc", "channels: [~/.local/bld]", ".local/bld"},
+		{".mamba/auth/authentication.json", "{}", ".mamba/auth"},
+	} {
+		home := project(t, map[string]string{c.name: c.content, "env.yml": "dependencies: [a]"})
+		t.Setenv("HOME", home)
+		p, err := Conda(filepath.Join(home, "env.yml"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		command, _ := p.Command("", false)
+		got := fmt.Sprintf("%x", sha256.Sum256([]byte(command)))[:16]
+		if (got == released) != (c.link == "") || !strings.Contains(command, ".sheaf-home/"+c.link) {
+			t.Errorf("%s: got the command %s, want that of the release and a link to %q:\n%s", c.name, got, c.link, command)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func Python(dir string, command []string) (*Preset, error) {
 	case exists(filepath.Join(dir, "requirements.txt")):
 		p.script = "uv venv --quiet \"$SHEAF_SETUP_DIR\"\nuv pip install --quiet --python \"$SHEAF_SETUP_DIR\" -r requirements.txt\n"
 		p.List = "requirements.txt"
-		err = p.addList(p.List, false)
+		err = p.addList(p.List, lineRequirements)
 	case exists(filepath.Join(dir, "pyproject.toml")):
 		err = sheaf.Invalid.New("pyproject.toml has no uv.lock").WithHint("run: uv lock; in a workspace of uv, run the command in its root")
 	default:
