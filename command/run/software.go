@@ -23,7 +23,7 @@ func loadSoftware(ui *output.UI, req *request.Request) (*software.Environment, e
 	}
 	return software.Load(ui, software.Choice{Name: req.Software.Flag(), Conda: userfile.ExpandHome(req.Software.Conda), Dir: ".",
 		Command: req.Command, With: req.Resume.Shared(), Env: req.Tasks.Env, Forwards: req.Tasks.EnvArgs, IsLocal: req.On.Local,
-		Inherits: req.InheritsVariables(), OnCopies: req.OnCopies()})
+		Inherits: req.InheritsVariables(), ComparesSettings: req.InheritsVariables(), OnCopies: req.OnCopies()})
 }
 
 // suggestPreset points out that the caller's environment does not reach other machines.

@@ -56,6 +56,7 @@ func (r *Runner) ConfigureBuilder() {
 func (r *Runner) Load(ctx context.Context) ([]*sheaf.Job, error) {
 	r.ConfigureBuilder()
 	r.Builder.LinkEnvironments, r.Builder.Local = r.hasShell(), r.On.Local
+	r.Builder.InheritsVariables = r.Style.InheritsVariables && r.On.Inherits
 	return r.Builder.LoadAll(ctx, r.File, r.Style.ShellDefaults)
 }
 

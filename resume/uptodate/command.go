@@ -29,6 +29,8 @@ type Command struct {
 	OutDir  string   // -o
 	// Inherits says that tasks have the variables of this process.
 	Inherits bool
+	// Hidden has the search paths among them that tasks get empty.
+	Hidden []string
 	// Outdated, unless it is "", says how something else has changed that the caller compares.
 	Outdated string
 	// Changed has files that all results without a trace depend on, and that the caller has found changed.
@@ -251,6 +253,9 @@ func (c *commandState) compareSettings() {
 	}
 	for _, s := range settings(c.run.words.getenv) {
 		key := settingPrefix + s.Name
+		if slices.Contains(c.run.opts.Command.Hidden, strings.TrimPrefix(s.Name, "$")) {
+			s.Value = ""
+		}
 		if !c.run.opts.Command.Inherits && s.IsSearchPath() { // tasks do not get it
 			if old := c.earlier.history.Parts[key]; old != nil {
 				c.parts = append(c.parts, old)

@@ -30,6 +30,8 @@ type Builder struct {
 	ResultDir string
 	// LinkEnvironments means that exec tasks find the environments next to their jobspec as links, so no files of them are sent.
 	LinkEnvironments bool
+	// InheritsVariables means that exec tasks get all variables of the caller.
+	InheritsVariables bool
 	// Env has the variables that the caller will add to the tasks of a jobspec. The files that they name are sent.
 	Env map[string]string
 	// SecretFiles are those of -secret. They never travel.

@@ -21,7 +21,7 @@ func (b *Builder) addSoftware(job *sheaf.Job, dir string) error {
 		return exit.Usagef("%s cannot be used with -image\nleave one of them out", name)
 	}
 	choice := software.Choice{Name: name, Conda: userfile.ExpandHome(job.Conda), Dir: dir, Command: jobfiles.Argv(&job.Task), Env: b.Env,
-		IsLocal: b.Local, Inherits: b.LinkEnvironments, OnCopies: !b.Local}
+		IsLocal: b.Local, Inherits: b.InheritsVariables, ComparesSettings: b.LinkEnvironments, OnCopies: !b.Local}
 	if choice.Conda != "" && !filepath.IsAbs(choice.Conda) {
 		choice.Conda = hostpath.Join(dir, choice.Conda)
 	}

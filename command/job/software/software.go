@@ -32,6 +32,7 @@ type Environment struct {
 	paths    []string // of those files or of the image, on this machine
 	sources  []string
 	settings []string // NAME=DIGEST of the variables that the installer inherits
+	hidden   []string // the caller's variables that tasks get empty
 }
 
 // Choice is a preset that a command line or a job asks for.
@@ -45,9 +46,10 @@ type Choice struct {
 	Env      map[string]string // of -env
 	Forwards []string          // the names of the caller's variables that -env passes on
 
-	IsLocal  bool // the tasks run on this machine
-	Inherits bool // they have all variables of the caller
-	OnCopies bool // they do not see its files
+	IsLocal          bool // the tasks run on this machine
+	Inherits         bool // they have all variables of the caller
+	ComparesSettings bool // the installer's settings among those are part of the code
+	OnCopies         bool // they do not see its files
 }
 
 // OfArchive returns the environment of an image in a file.
@@ -61,6 +63,7 @@ func Load(ui *output.UI, c Choice) (*Environment, error) {
 		err = e.exportVariables(c, p)
 	}
 	if err == nil {
+		e.hideLibraryPaths(c, p)
 		err = e.readFiles(c, p)
 	}
 	if err != nil {
@@ -115,7 +118,7 @@ func (e *Environment) readFiles(c Choice, p *Preset) error {
 // Code returns what the journal compares of a command that runs in this environment and reads the paths of with.
 func (e *Environment) Code(command, with []string) uptodate.Command {
 	return uptodate.Command{Args: command, With: slices.Concat(with, e.paths), Modules: slices.Concat(e.Imported, e.sources),
-		Env: slices.Clone(e.settings)}
+		Env: slices.Clone(e.settings), Hidden: e.hidden}
 }
 
 // Apply adds the setup of the environment to a job.
@@ -126,6 +129,9 @@ func (e *Environment) Apply(job *sheaf.Job) {
 	job.Task.Setup = e.setup
 	job.Task.Files = slices.DeleteFunc(slices.Clone(job.Task.Files), func(f sheaf.JobFile) bool { return e.setup.Uses(f.Path) })
 	job.Task.Files = append(job.Task.Files, e.files...)
+	for _, name := range e.hidden {
+		addDefault(&job.Task, name, "")
+	}
 
 	dir, err := filepath.Abs(e.dir)
 	if err != nil || len(e.Imported) == 0 { // Python then starts from its own directory
@@ -135,7 +141,15 @@ func (e *Environment) Apply(job *sheaf.Job) {
 	if job.Task.Workspace != nil {
 		dir = "${" + workdir.Reference + "}"
 	}
-	env := map[string]string{ProjectVariable: dir}
-	maps.Copy(env, job.Task.Env)
-	job.Task.Env = env
+	addDefault(&job.Task, ProjectVariable, dir)
+}
+
+// addDefault gives a task a variable, unless it has its own.
+func addDefault(t *sheaf.Task, name, value string) {
+	if slices.ContainsFunc(t.Secrets, func(s sheaf.TaskSecret) bool { return s.Env == name }) {
+		return
+	}
+	env := map[string]string{name: value}
+	maps.Copy(env, t.Env)
+	t.Env = env
 }

@@ -10,10 +10,25 @@ import (
 	"github.com/sheaf-run/agent/internal/envvar"
 )
 
+// libraryPaths are the variables through which the caller's libraries would replace those of an environment. Python, R and Perl take
+// an empty one for unset.
+var libraryPaths = []string{"PERL5LIB", "PYTHONHOME", "PYTHONPATH", "R_LIBS", "R_LIBS_USER"}
+
+// hideLibraryPaths keeps those that -env does not name from the tasks, and from the installer: pip skips the packages that it finds
+// there. Variables that are not set leave the job as it is, and so its identity.
+func (e *Environment) hideLibraryPaths(c Choice, p *Preset) {
+	for _, name := range libraryPaths {
+		if _, named := c.Env[name]; c.Inherits && !named && !slices.Contains(c.Forwards, name) && os.Getenv(name) != "" {
+			e.hidden = append(e.hidden, name)
+			p.script = "unset " + name + "\n" + p.script
+		}
+	}
+}
+
 // exportVariables gives the installer its variables of -env. It notes those that it inherits, and those that it does not get.
 func (e *Environment) exportVariables(c Choice, p *Preset) error {
 	exported := map[string]string{}
-	if c.Inherits {
+	if c.ComparesSettings {
 		e.noteInherited(c, p, exported)
 	} else {
 		e.noteUnsent(c, p)
