@@ -19,7 +19,6 @@ _MAX_NAME_LENGTH = 255
 _MAX_ITEM_PARTS = 100  # that are searched for names
 _MAX_ABSENT_VARIABLES = 1000
 _GENERATORS = {"Random", "Generator", "RandomState", "BitGenerator"}
-SEED_HINT = "pass another seed with each item, and create the generator from it in the function"
 
 
 def mark_start(script: str = "", lines: Iterable[str] = ()) -> None:
@@ -125,25 +124,28 @@ def is_generator(value: object) -> bool:
     return str(kind.__module__).startswith(("random", "numpy.random")) and any(base.__name__ in _GENERATORS for base in kind.__mro__)
 
 
+def fingerprint(generator: object) -> bytes:
+    """Returns a digest of the state of a generator, which its copies have too."""
+    file = io.BytesIO()
+    pickler = pickle.Pickler(file, 4)
+    pickler.fast = True  # without references, which depend on which strings are shared
+    pickler.dump(generator)
+    return hashlib.sha256(file.getvalue()).digest()
+
+
 class Generators:
-    """The random generators of which each worker has the same copy."""
+    """Watches, during one call, the random generators of which other calls have the same copy."""
 
-    def __init__(self, seeders: list[str]) -> None:
-        self._seeders = seeders  # the methods that the code mentions
-        self._states: dict[int, tuple[object, bytes]] = {}
-
-    def add(self, generators: list[object]) -> None:
-        """Watches those of one value, unless the code may seed one. Some contain others."""
-        if not any(hasattr(generator, name) for generator in generators for name in self._seeders):
-            self._states.update((id(generator), (generator, pickle.dumps(generator))) for generator in generators)
+    def __init__(self, groups: list[list[object]], seeders: list[str]) -> None:
+        """A group has the generators of one value, of which some contain others. It is left out if the code may seed one."""
+        self._states = [(generator, fingerprint(generator)) for group in groups
+                        if not any(hasattr(member, name) for member in group for name in seeders) for generator in group]
 
     def check(self) -> None:
-        """Raises if a call has drawn from one."""
-        advanced = [generator for generator, state in self._states.values() if pickle.dumps(generator) != state]
-        if advanced:
-            self.add(advanced)
-            raise RuntimeError("the call has drawn from a random generator of which each worker has a copy, so numbers would repeat\n"
-                               + SEED_HINT)
+        """Raises if the call has drawn from one."""
+        if any(fingerprint(generator) != state for generator, state in self._states):
+            raise RuntimeError("the call has drawn from a random generator of which other calls have a copy, so numbers would repeat\n"
+                               "pass another seed with each item or call, and create the generator from it in the function")
 
 
 class Tap(io.RawIOBase):

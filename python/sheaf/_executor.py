@@ -117,9 +117,11 @@ def _surroundings() -> object:
 def _pickle_call(survey: Survey, fn: Callable[..., Any], args: Any, kwargs: Any) -> tuple[list[bytes], _worker.State]:
     """Returns the content of the file that Worker.load_call takes, and the state of the caller that is in it."""
     keep = isinstance(fn, types.FunctionType) and not fn.__closure__
-    function, arguments = survey.dump_function(fn), survey.dump_item((args, kwargs))
+    function, arguments = survey.dump_function(fn), survey.dumps((args, kwargs))
     state = survey.state()
-    return [pickle.dumps((function, keep, main_classes(), state)), arguments], state  # the arguments may be too large for a copy
+    survey.note_shared()
+    header = function, keep, main_classes(), state, survey.seeders, survey.shared
+    return [pickle.dumps(header), arguments], state  # the arguments may be too large for a copy
 
 
 class _Pool:
@@ -132,7 +134,7 @@ class _Pool:
         self._module_count = 0
         self.is_outdated()  # notes the modules
         self._session = Session(options)
-        self._generators: dict[int | None, object] = {}
+        self._generators: dict[int, object] = {}
         self._copied = Copied()
         self._sharer = Sharer(self._session)
         self._large = LargeValues(self._session.scratch.write)

@@ -168,8 +168,8 @@ class _Run:
         elif isinstance(items, Files):
             self.items = URLs(session, items.patterns)
             session.start(URLs.kind, resume is not None)
-        seeders = None if self.items.count == 1 else self.survey.seeders
-        session.scratch.write("lib/function", pickle.dumps((state, seeders, self.survey.has_generators)), pickled)
+        generators = self.items.count != 1, self.survey.has_generators, self.survey.seeders, self.survey.shared
+        session.scratch.write("lib/function", pickle.dumps((state, *generators)), pickled)
         self.items.pending = range(sys.maxsize if self.items.count is None else self.items.count)
         if resume is not None:
             identity = [resume, self.items.kind, repr(items) if self.items.count is None else "", getattr(function, "__qualname__", "")]

@@ -6,7 +6,6 @@ import functools
 import glob
 import hashlib
 import importlib.util
-import inspect
 import io
 import operator
 import os
@@ -97,7 +96,7 @@ class LargeValues:
 class Survey:
     """Pickles values, and follows their code into the user's modules."""
 
-    def __init__(self, earlier: dict[int | None, object] | None = None, share: Callable[[Any], Any] | None = None,
+    def __init__(self, earlier: dict[int, object] | None = None, share: Callable[[Any], Any] | None = None,
                  large: LargeValues | None = None) -> None:
         self._large = large
         self.large: dict[tuple[str, str], object] = {}  # the state that travels in files
@@ -105,6 +104,8 @@ class Survey:
         self._share = share  # returns the reductions of arrays that travel by their files
         self.sent = _worker.returns.Sent()
         self._earlier = {} if earlier is None else earlier  # the random generators of earlier items, by ID
+        self._met: dict[int, object] = {}  # those of the present one
+        self.shared: set[bytes] = set()  # the fingerprints of those that several have
         self.owners: dict[str, Any] = {}  # the modules, and what in them travels by its name, by names for pkgutil.resolve_name
         self.values: dict[tuple[str, str], object] = {}  # the state that travels
         self.expected: dict[tuple[str, str], object] = {}  # the state that workers only compare with theirs
@@ -174,16 +175,17 @@ class Survey:
             raise
 
     def dump_item(self, item: object) -> bytes:
-        self._generators = []
         data = self.dumps(item)
-        if self._generators and None not in self._earlier:
-            if shared := [generator for generator in self._generators if id(generator) in self._earlier]:
-                self._earlier[None] = None  # one warning is enough
-                warn(f"several items or calls have {_describe(shared[0], item)}, whose copies all yield the same numbers\n"
-                     + _worker.calls.SEED_HINT)
-            if len(self._earlier) < _MAX_GENERATORS:
-                self._earlier.update((id(generator), generator) for generator in self._generators)
+        self.note_shared()
         return data
+
+    def note_shared(self) -> None:
+        """Ends an item or a call. It adds those of its generators to `shared` that an earlier one has too."""
+        if self._met:
+            self.shared.update(_worker.calls.fingerprint(generator) for key, generator in self._met.items() if key in self._earlier)
+            if len(self._earlier) < _MAX_GENERATORS:
+                self._earlier.update(self._met)
+            self._met, self._generators = {}, []
 
     def state(self) -> _worker.State:
         """Returns each piece of state that the code may use."""
@@ -364,6 +366,7 @@ class Survey:
         elif _worker.calls.is_generator(value):
             if not _objects.global_generator(value):
                 self._generators.append(value)
+                self._met[id(value)] = value
         elif str(kind.__module__).startswith("tqdm.") and any(base.__name__ == "tqdm" for base in kind.__mro__) and "fp" in vars(value):
             raise pickle.PicklingError("workers cannot update a progress bar\nupdate it in the loop over the results, or use progress=True")
 
@@ -446,20 +449,6 @@ def _dump_settings(settings: object) -> bytes:
         if pickle.GLOBAL + b"__main__\n" not in (data := pickle.dumps(settings, 3)):
             return data
     return _worker.dumps(settings)
-
-
-def _describe(generator: object, value: object) -> str:
-    """Names the variable or the attribute that holds a generator within a value."""
-    parts: list[Any] = []
-    _worker.dumps(value, parts.append)
-    for part in parts:
-        with contextlib.suppress(TypeError, ValueError):  # it has no attributes, or an empty cell
-            function = type(part) is _worker.FUNCTION
-            for name, member in ({**part.__globals__, **inspect.getclosurevars(part).nonlocals} if function else vars(part)).items():
-                if member is generator:
-                    owner = "" if function else (part if isinstance(part, type) else type(part)).__name__ + "."
-                    return f"the random generator {owner}{name}"
-    return "one random generator"
 
 
 def _module_of(function: types.FunctionType) -> types.ModuleType | None:

@@ -336,11 +336,18 @@ class Worker:
         self.item: object = None  # of the present call
         self.looked_up: dict[str, bool] = {}  # the environment variables, with whether each was missing
         self.used = 0, b""  # the number of modules and variables, and the payload of USED
-        self.generators: Any = None  # unless they may be copies
+        # See calls.Generators. The function of a map and the imports have lasting groups; an item or a call has its own.
+        self.generators: list[list[object]] = []
+        self.call_generators: list[list[object]] = []
+        self.seeders: list[str] = []
+        self.shared: set[bytes] = set()  # the fingerprints of the generators that several items or calls have
+        self.has_other_calls = False  # they may have the lasting generators too
         self.workspace = None if self.task["in_place"] else copies.Workspace()
         try:
             self.function = self.load()
             settings.separate_generators()
+            if self.workspace:
+                self.workspace.end_start()
         except BaseException as error:
             self.fatal = self.failure(FATAL, error)
         if self.task["resume"]:
@@ -365,21 +372,24 @@ class Worker:
             importlib.import_module("multiprocessing").current_process().authkey = bytes.fromhex(self.task["authkey"])
         if self.task["kind"] == "calls":
             if os.path.exists(setup := os.path.join(self.lib, "setup")):
-                self.load_call(setup)()
+                self.initialize(self.load_call(setup))
                 self.call_dir = os.getcwd()
             return self.load_call
         if self.task["kind"] == "urls" and self.task["resume"]:
             with open(os.path.join(self.lib, "finished"), "rb") as file:
                 self.finished = set(read_pickles(file))
         with open(os.path.join(self.lib, "function"), "rb") as file:
-            state, seeders, has_generators = pickle.load(file)
-            self.generators = None if seeders is None else calls.Generators(seeders)
+            state, self.has_other_calls, has_generators, self.seeders, self.shared = pickle.load(file)
             function = self.load_with(state, lambda: pickle.load(file))
-        found = find_generators(function) if self.generators and has_generators else []
-        function = function() if makes_callables(function) else function
-        if self.generators:
-            self.generators.add(found)
-        return function
+        if has_generators:
+            self.generators.append(find_generators(function))
+        return self.initialize(function) if makes_callables(function) else function
+
+    def initialize(self, function: Callable[[], Any]) -> Any:
+        """Calls the class of a map, or the initializer of an Executor."""
+        if self.workspace:
+            self.workspace.note_opens()
+        return function()
 
     def load_with(self, state: State, load: Callable[[], Any]) -> Any:
         """Settings come after the imports, as in most scripts: those may fail if warnings are errors."""
@@ -442,8 +452,13 @@ class Worker:
 
     def watch_generators(self, value: object, theirs: list[bytes]) -> None:
         """Watches the generators of an import that are in the state of the caller's."""
-        if self.generators:
-            self.generators.add([generator for generator in find_generators(value) if dumps(generator) in theirs])
+        if found := [generator for generator in find_generators(value) if dumps(generator) in theirs]:
+            self.generators.append(found)
+
+    def find_shared(self, value: object) -> list[list[object]]:
+        """Returns the generators in a value that has just been loaded, if other items or calls have them too."""
+        found = find_generators(value) if self.shared else []
+        return [[generator for generator in found if calls.fingerprint(generator) in self.shared]]
 
     def expect(self, path: str, action: int, data: bytes) -> None:
         """Notes the caller's results of a cached function. That may have no name here, like the functions of the script."""
@@ -487,12 +502,16 @@ class Worker:
     def load_call(self, path: str) -> Callable[[], Any]:
         """Loads a call of an Executor."""
         with open(path, "rb") as file:
-            function, keep, main_classes, variables = pickle.load(file)
+            function, keep, main_classes, variables, self.seeders, self.shared = pickle.load(file)
             self.main_classes = set(main_classes)
             if self.call_dir:
                 os.chdir(self.call_dir)
             (args, kwargs), loaded = self.load_with(
                 variables, lambda: (pickle.load(file), load_and_keep(function) if keep else pickle.loads(function)))
+        self.has_other_calls = bool(self.shared)
+        self.call_generators = self.find_shared((args, kwargs))
+        # An earlier call may have advanced the generators of a kept function, which then have other fingerprints.
+        self.call_generators += [find_generators(loaded)] if keep and self.shared else self.find_shared(loaded)
         return lambda: loaded(*args, **kwargs)
 
     def dump_result(self, value: object) -> bytes:
@@ -530,10 +549,14 @@ class Worker:
             function, args = self.function, value if self.task["spread"] else (value,)
             if self.task["kind"] == "calls":
                 function, args = function(value), ()
+            else:
+                self.call_generators = self.find_shared(value)
+            generators = calls.Generators(self.generators + self.call_generators if self.has_other_calls else [], self.seeders)
             self.pacer.wait()  # after loading, which may import modules
             value = function(*args)
-            if self.generators:
-                self.generators.check()
+            generators.check()
+            if self.workspace:
+                self.workspace.check_start_files()
         except BaseException as error:
             if os.getpid() != self.pid:  # a child of os.fork must not go on with the batch
                 if isinstance(error, SystemExit) and (error.code is None or isinstance(error.code, int)):

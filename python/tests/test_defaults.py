@@ -25,6 +25,29 @@ def test_a_copied_generator_must_not_advance(create):
     assert list(sheaf.map(lambda i: rng.random(), [0])) == [first]
 
 
+@pytest.mark.parametrize("create", [random.Random, np.random.default_rng, np.random.RandomState])
+def test_a_generator_that_items_share(create):
+    rng = create(1)
+    items = [(rng, create(2), draws_shared) for draws_shared in (True, True, False)]
+    *shared, own = sheaf.map(lambda item: item[0 if item[2] else 1].random(), items, errors="return")
+    assert ["random generator" in str(getattr(result, "error", None)) for result in shared] == [True, True]
+    assert own == create(2).random()
+
+
+def test_the_generators_of_an_executor():
+    write("draws.py", "import random\nRNG = random.Random(1)\ndef draw(): return RNG.random()")
+    assert run_script("""
+        import draws, random, sheaf
+        a, b, c, d, e = map(random.Random, range(5))
+        def closure(rng): return lambda: rng.random()
+        def reseed(rng): return rng.seed(1) or rng.random()
+        with sheaf.Executor(1) as pool:
+            for call in [lambda: a.random()], [closure(b)], [lambda r: r.random(), c], [draws.draw], [reseed, d], [lambda r: 0, e]:
+                print(*("random generator" in str(pool.submit(*call).exception()) for _ in range(3)))
+            print(len({pool.submit(lambda r: r.random(), random.Random(1)).result() for _ in range(2)}))
+        """) == "False True True\n" * 4 + "False False False\n" * 2 + "1\n"
+
+
 def test_a_generator_that_each_call_seeds():
     rng = random.Random()
     assert list(sheaf.map(lambda i: rng.seed(i) or rng.random(), range(2))) == [random.Random(i).random() for i in range(2)]
@@ -60,6 +83,31 @@ def test_the_generators_of_a_module():
 import draws, sheaf
 print(len(set(sheaf.map(draws.b, range(4)))), *{type(r.error).__name__ for r in sheaf.map(draws.a, range(4), errors="return")})
 """) == "4 RuntimeError\n"
+
+
+def test_calls_must_not_write_to_a_file_of_the_start():
+    stdout = run_script(f"""
+        import contextlib, functools, gzip, sqlite3, tempfile, sheaf
+        class Work:
+            def __init__(self, kind):
+                self.kind, self.scratch = kind, tempfile.NamedTemporaryFile()
+                self.files = dict(buffered=open("buffered", "w"), packed=gzip.open("packed", "wt"))
+                with open("closed", "w") as file:
+                    file.write("header")
+                self.db = sqlite3.connect("index.db")
+                self.db.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT 7")
+            def __call__(self, k):
+                if self.kind in self.files:
+                    self.files[self.kind].write("row")
+                with open(self.kind if self.kind == "closed" else "own", "a") as file:
+                    file.write("row")
+                self.scratch.write(bytes(1 << 16))
+                return self.db.execute("SELECT * FROM t").fetchone()[0]
+        for kind in "harmless", "buffered", "packed", "closed":
+            [result] = sheaf.map(functools.partial(Work, kind), [0], errors="return", **{REMOTE})
+            print(repr(kind) in str(result.error) if isinstance(result, sheaf.Failure) else result)
+        """)
+    assert stdout.split() == ["7", "True", "True", "True"]
 
 
 def test_large_values():
