@@ -115,7 +115,7 @@ func (t *Tally) Explain(e api.Ended, stderr string) string {
 	case isRejected:
 		f.cause, f.hint = r.err.Error(), missedHint(r.err)
 	default:
-		f.message = strings.ToValidUTF8(errorline.Find(shellscript.WithoutReports(stderr)), "\uFFFD")
+		f.message = strings.ToValidUTF8(errorline.Find(errorline.JoinExcerpt(shellscript.WithoutReports(stderr))), "\uFFFD")
 		f.cause, f.hint = DescribeFailure(t.work, e, stderr)
 		if command.WritesOut() && !command.NeedsRelativeOut() && joinedOut.MatchString(f.message) {
 			f.hint = "{out} is an absolute path, but the program puts a directory before it: write ./{out}, which is relative if -o is"
