@@ -68,6 +68,8 @@ type Reason struct {
 	Name string       `json:"name,omitempty"` // of that node
 	// Nodes is the number of nodes to which the reason applies, if Node is empty.
 	Nodes int `json:"nodes,omitempty"`
+	// LacksInput means that those nodes cannot read an input of the job.
+	LacksInput bool `json:"lacks_input,omitempty"`
 	// Rerun is the part of What that says why a partition was not reused, if the job had an earlier run.
 	Rerun string `json:"rerun,omitempty"`
 }
@@ -128,6 +130,8 @@ type PlanReply struct {
 	// Warnings lists likely errors that do not prevent the job from running.
 	Warnings []string `json:"warnings,omitempty"`
 	Slots    int      `json:"slots,omitempty"` // how many partitions the nodes run concurrently
+	// Remedies are those for the warnings about the results that the job reads.
+	Remedies []sheaf.Remedy `json:"remedies,omitempty"`
 	// Unfinished lists the started, unfinished runs of an equal job, if that has reuse. The values of rows are not compared.
 	Unfinished []sheaf.RunID `json:"unfinished,omitempty"`
 	// Regions describes what each region would run of a job over several.

@@ -1,11 +1,14 @@
 package command
 
 import (
+	"errors"
+	"runtime"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/pipeline"
@@ -21,14 +24,14 @@ Ctrl-C detaches: the run continues.
 -local needs no cluster: it starts a temporary agent for the run, and Ctrl-C cancels it. -on ssh:HOST,HOST, -on slurm and
 -on kubernetes do the same with other machines, and send them what the job needs.
 Without a file, flags and a command define the job.
-A file may have several jobs: all of them are submitted, or none.
+A file may have several jobs: all of them are submitted, or none. With -resume, they run only what has changed.
 With a file, flags override it: -input replaces the input with the same mount, -output and -env those with the same name.
 
 `
 
 // pipelineFlags are the flags of `agent job run` that apply to a file with several jobs, besides those of agents and targets.
 var pipelineFlags = []string{"var", "var-file", "param", "only", "limit", "local", "on", "upload", "image", "j", "o", "detach", "hold",
-	"rerun", "secret", "timeout", "namespace", "json", "t", "q"}
+	"resume", "rerun", "secret", "timeout", "namespace", "json", "t", "q"}
 
 // jobRunCommand is `agent job run`.
 type jobRunCommand struct {
@@ -43,37 +46,60 @@ func jobRun(e *env) *cobra.Command {
 	c := newCommand("run FILE | run [-image IMG|-wasm FILE] [flags] -- CMD...", "Run a job", jobRunHelp+flagjob.PlaceholderHelp, j.run)
 	c.Args = nil
 	c.Example = "  agent job run job.hcl -o result\n" +
+		"  agent job run -on local -resume pipeline.hcl -o result\n" +
 		"  agent job run -on ssh:gpu1,gpu2 job.hcl -o result\n" +
 		"  agent job run -local -count 3 -- sh -c 'echo Partition=$SHEAF_PARTITION_INDEX'\n" +
 		"  agent job run -local -input ./logs:/in -glob '/**/*.log' -each -- sha256sum {}\n" +
 		"  agent job run -local -sweep lr=0.1,0.01 -sweep seed=1..20 -- ./train.py --lr {lr} --seed {seed}\n" +
 		"  agent job run -image docker.io/library/alpine:3 -input ./data:/in -glob '/*.csv' -- sh -c 'wc -l /in/*'"
-	j.Flags = c.Flags()
-	j.Builder.Bind(c)
+	j.bindSelection(c)
 	f := c.Flags()
 	j.Bind(f)
-	j.targets = target.Bind(f, "", targets...)
-	f.BoolVar(&j.local, "local", false, "the same as -on local")
 	f.BoolVar(&j.printOnly, "print", false, "print the jobspec instead of running it")
 	f.BoolVar(&j.Flat, "flat", false, "with -o, "+flatHelp)
 	f.BoolVar(&j.Unordered, "unordered", false, "print the output of each partition when it ends, not in the order of partitions")
 	f.BoolVar(&j.Now, "now", false, "for a job with a schedule: start a run now, too")
-	f.StringArrayVar(&j.Secrets, "secret", nil, "give a temporary cluster the secret `NAME=FILE`, which stays in memory; may be repeated")
-	f.StringArrayVar(&j.Only, "only", nil, "of a file with several jobs, run this `JOB` and those that it needs")
-	f.IntVar(&j.Limit, "limit", 0, "try the jobs on the first `N` rows or partitions")
 	return c
 }
 
+// bindSelection adds the flags that decide what runs, and where.
+func (j *jobRunCommand) bindSelection(c *cobra.Command) {
+	f := c.Flags()
+	j.Flags = f
+	j.Builder.Bind(c)
+	j.targets = target.Bind(f, "", targets...)
+	f.BoolVar(&j.local, "local", false, "the same as -on local")
+	f.BoolVar(&j.Builder.Resumes, "resume", false, "reuse the outputs of earlier runs in each job that does not state reuse")
+	f.StringArrayVar(&j.Secrets, "secret", nil, "give a temporary cluster the secret `NAME=FILE`, which stays in memory; may be repeated")
+	f.StringArrayVar(&j.Only, "only", nil, "of a file with several jobs, run this `JOB` and those that it needs")
+	f.IntVar(&j.Limit, "limit", 0, "try the jobs on the first `N` rows or partitions")
+}
+
+// load returns the target and the jobs of the command line.
+func (j *jobRunCommand) load(c *cobra.Command, args []string) (kind target.Kind, argument string, jobs []*sheaf.Job, err error) {
+	if kind, argument, err = j.selectTarget(c); err == nil {
+		jobs, err = j.Builder.Build(c, args)
+	}
+	if err == nil && j.Builder.Resumes && jobs[0].Stands() { // then all do
+		err = exit.Usagef("-resume applies to one command, but the cluster starts the runs of job %q\nwrite reuse = true in the job",
+			jobs[0].Name)
+	}
+	return kind, argument, jobs, err
+}
+
+func (j *jobRunCommand) selectNamespace(c *cobra.Command, first *sheaf.Job) {
+	warnNamespaceFlag(j.env, c, first)
+	if j.On.Standing {
+		applyNamespace(j.env, j.Builder, first)
+	}
+}
+
 func (j *jobRunCommand) run(c *cobra.Command, args []string) error {
-	kind, argument, err := j.selectTarget(c)
+	kind, argument, jobs, err := j.load(c, args)
 	if err != nil {
 		return err
 	}
 	b := j.Builder
-	jobs, err := b.Build(c, args)
-	if err != nil {
-		return err
-	}
 	if len(jobs) > 1 {
 		err = j.checkPipeline(c, jobs)
 	} else {
@@ -82,10 +108,7 @@ func (j *jobRunCommand) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	warnNamespaceFlag(j.env, c, jobs[0])
-	if j.On.Standing {
-		applyNamespace(j.env, b, jobs[0])
-	}
+	j.selectNamespace(c, jobs[0])
 	if j.printOnly {
 		if j.Limit != 0 {
 			return exit.Usagef("-limit and -print cannot be combined: a jobspec has no such setting\nadd -limit when you run the jobspec")
@@ -107,7 +130,17 @@ func (j *jobRunCommand) run(c *cobra.Command, args []string) error {
 	}
 	defer b.WarnUnreadStdin() // deferred, so that a program that pipes into this one has had time to write
 
-	j.File, j.Uploads = b.Jobspec(), b.Upload && j.On.Remote
+	err = j.start(c, kind, argument, jobs)
+	adviseMember(err)
+	if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Hint == api.HintNoAgent && !jobs[0].Stands() && runtime.GOOS == "linux" {
+		e.Hint = "add -on local to run it on this machine; for a cluster, " + e.Hint
+	}
+	return err
+}
+
+// start hands the jobs to the runner.
+func (j *jobRunCommand) start(c *cobra.Command, kind target.Kind, argument string, jobs []*sheaf.Job) error {
+	j.File, j.Uploads = j.Builder.Jobspec(), j.Builder.Upload && j.On.Remote
 	j.Jobs, _ = c.Flags().GetInt("j") // the builder defines the flag
 	t, err := kind.New(j.Env, target.Settings{Jobs: j.Jobs}, argument)
 	if err != nil {
@@ -174,9 +207,9 @@ func (j *jobRunCommand) checkJob(c *cobra.Command, job *sheaf.Job) error {
 	return nil
 }
 
-// checkPipeline rejects the flags that do not apply to a file with several jobs.
-func (j *jobRunCommand) checkPipeline(c *cobra.Command, jobs []*sheaf.Job) (err error) {
-	allowed, stands := slices.Concat(pipelineFlags, connection.AgentFlags, j.targets.Names()), jobs[0].Stands() // then all do
+// rejectOverrides rejects the flags that do not apply to a file with several jobs. own are further flags that do.
+func (j *jobRunCommand) rejectOverrides(c *cobra.Command, jobs []*sheaf.Job, own ...string) (err error) {
+	allowed, stands := slices.Concat(pipelineFlags, connection.AgentFlags, j.targets.Names(), own), jobs[0].Stands() && !j.DryRun
 	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Changed && stands && (f.Name == "now" || f.Name == "param") {
 			err = exit.Usagef("-%s applies to one start, but the file has %d standing jobs\n"+
@@ -189,7 +222,12 @@ func (j *jobRunCommand) checkPipeline(c *cobra.Command, jobs []*sheaf.Job) (err 
 	if limit, _ := c.Flags().GetInt("j"); err == nil && c.Flags().Changed("j") && limit < 1 {
 		return exit.Usagef("-j %d: must be at least 1", limit)
 	}
-	if err != nil || stands {
+	return err
+}
+
+// checkPipeline checks the flags for a file with several jobs.
+func (j *jobRunCommand) checkPipeline(c *cobra.Command, jobs []*sheaf.Job) error {
+	if err := j.rejectOverrides(c, jobs); err != nil || jobs[0].Stands() {
 		return err
 	}
 	if j.On.Local {

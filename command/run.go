@@ -34,8 +34,7 @@ func agentRun(e *env) *cobra.Command {
 		"  agent run 'photos/**/*.jpg' -o small -- convert {} -resize 50% {out}\n" +
 		"  agent run -sweep C=0.1,10 -sweep gamma=0.001,0.01 -o runs -- python train.py {C} {gamma} {out}/\n" +
 		"  find . -name '*.wav' | agent run -- ./transcribe {}\n" +
-		"  agent run -on ssh:gpu1,gpu2 'scans/*.nii' -o masks -- python segment.py {} {out}\n" +
-		"  agent run pipeline.hcl -o out"
+		"  agent run -on ssh:gpu1,gpu2 'scans/*.nii' -o masks -- python segment.py {} {out}"
 	c.RunE = run.Bind(c, e.targetEnv(c.Flags()), target.Bind(c.Flags(), target.LocalTraits.Name, targets...))
 	showCommonFlags(c, "o resume prune done j n rows sweep group-by pipe image on via with env cores memory retries timeout detach dry-run")
 	return c

@@ -217,25 +217,23 @@ func evaluate(src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, Diag
 	}
 	d.forImage, d.isStored, d.hasFiles = opts.ForImage, opts.IsStored, src.Dir != "" || src.HasFiles
 	job, others := d.document(body, opts, limit)
-	d.complete(job, opts.Local)
+	d.complete(job, opts)
 	d.warnMixedNormalization(src)
-	jobs := d.pipeline(job, others, opts.Local)
+	jobs := d.pipeline(job, others, opts)
 	d.reportChangedNumbers()
 	return jobs, d.warnings, d.diags.truncate()
 }
 
 // complete sets the defaults of the job that was just read, and checks it.
-func (d *decoder) complete(job *sheaf.Job, local bool) {
+func (d *decoder) complete(job *sheaf.Job, opts Options) {
 	for _, p := range explicitZeroErrors(job, d.isSet) {
 		if rng, _ := d.locate(p.Field); !d.hasError(p.Field) {
 			d.report(rng, p)
 		}
 	}
 	applyDefaults(job, d.isSet)
-	if local {
-		localDefaults(job, d.isSet)
-	}
-	d.resolve(job, local)
+	callerDefaults(job, opts, d.isSet)
+	d.resolve(job, opts.Local)
 	d.validate(job)
 	d.rejectSensitive()
 	d.warnEmptyEntrypoint("task", &job.Task)

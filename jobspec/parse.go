@@ -40,6 +40,9 @@ type Options struct {
 	// jobs outside the file.
 	Local bool
 
+	// Reuses sets only the first of those defaults.
+	Reuses bool
+
 	// ForImage says that the caller will give the exec tasks an image, so that they must record a network that they state.
 	ForImage bool
 
@@ -122,8 +125,8 @@ func evalJobs(src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, erro
 func parseJSONFile(src Source, opts Options) ([]*sheaf.Job, Warnings, error) {
 	job, ds := decodeFile(src, opts.Drivers)
 	err := resultError(job, ds)
-	if err == nil && opts.Local {
-		localDefaults(job, func(path string) bool { return Sets(src, strings.Split(path, ".")...) })
+	if err == nil {
+		callerDefaults(job, opts, func(path string) bool { return Sets(src, strings.Split(path, ".")...) })
 	}
 	return []*sheaf.Job{job}, unusedVariableWarnings(opts), err
 }

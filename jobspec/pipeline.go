@@ -58,7 +58,7 @@ type jobBlock struct {
 }
 
 // pipeline reads the job blocks after the first, checks how all jobs fit together, and sorts them.
-func (d *decoder) pipeline(first *sheaf.Job, others []*hclsyntax.Block, local bool) []*sheaf.Job {
+func (d *decoder) pipeline(first *sheaf.Job, others []*hclsyntax.Block, opts Options) []*sheaf.Job {
 	blocks := []jobBlock{{first, d.positions}}
 	for _, x := range others {
 		d.positions, d.failedPaths, d.sensitivePaths = map[string]hcl.Range{}, map[string]bool{}, map[string]bool{}
@@ -66,14 +66,14 @@ func (d *decoder) pipeline(first *sheaf.Job, others []*hclsyntax.Block, local bo
 		job := &sheaf.Job{}
 		if b := d.block(x, ""); b.checkLabels(x, 1) {
 			b.job(job)
-			d.complete(job, local)
+			d.complete(job, opts)
 			blocks = append(blocks, jobBlock{job, d.positions})
 		}
 	}
-	if len(d.diags) > 0 || len(blocks) == 1 && !local && !first.IsDownstream() {
+	if len(d.diags) > 0 || len(blocks) == 1 && !opts.Local && !first.IsDownstream() {
 		return []*sheaf.Job{first}
 	}
-	s := &jobSorter{decoder: d, local: local, byName: map[string]jobBlock{}}
+	s := &jobSorter{decoder: d, local: opts.Local, byName: map[string]jobBlock{}}
 	for _, b := range blocks {
 		s.add(b, first)
 	}
@@ -187,12 +187,26 @@ func (s *jobSorter) checkOutput(b jobBlock, dep dependency, producer *sheaf.Job)
 	s.fail(b, dep.field, sheaf.Invalid.Errorf("job %s has no output %s", quoted(dep.name), quoted(dep.output)).WithHint(hint))
 }
 
-// localDefaults replaces the defaults of a cluster with those of a shell: see [Options.Local].
-func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
-	if !isSet("reuse") && j.Type == sheaf.JobBatch && j.Multiregion == nil {
+// callerDefaults replaces the defaults of a cluster with those that the options ask for.
+func callerDefaults(j *sheaf.Job, opts Options, isSet func(path string) bool) {
+	if (opts.Local || opts.Reuses) && !isSet("reuse") {
+		ReuseByDefault(j)
+	}
+	if opts.Local {
+		localDefaults(j, isSet)
+	}
+}
+
+// ReuseByDefault turns on reuse for a job that does not state it, if it is a batch job in one region.
+func ReuseByDefault(j *sheaf.Job) {
+	if j.Type == sheaf.JobBatch && j.Multiregion == nil {
 		j.Reuse = true
 		markDefault(j, sheaf.DefaultReuseMeta)
 	}
+}
+
+// localDefaults sets the other defaults of a shell: see [Options.Local].
+func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
 	if !isSet("retry.attempts") {
 		j.Retry.Attempts = 1
 		markDefault(j, sheaf.DefaultAttemptsMeta)

@@ -39,7 +39,7 @@ const maxUpstreamRuns = 256
 
 // InputWarnings reports what is missing from the results of runs that a job reads, directly or through other runs. Lost
 // outputs matter only to a job that has yet to read them.
-func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfinished bool) (warnings []string) {
+func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfinished bool) (warnings []string, remedies []sheaf.Remedy) {
 	seen, queue := map[sheaf.RunID]bool{}, slices.Clone(reads)
 	for i := 0; i < len(queue) && len(seen) < maxUpstreamRuns; i++ {
 		id, direct := queue[i], i < len(reads)
@@ -52,18 +52,18 @@ func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfini
 			warnings = append(warnings, fmt.Sprintf("the input derives from run %s, which is incomplete: %d of its %d partitions failed, "+
 				"which its job tolerates", id, c.Failed+c.Cancelled, c.Total))
 		} else if c.Failed+c.Cancelled > 0 {
-			remedy := "agent job retry " + r.Arguments()
+			remedy := sheaf.Remedy{Kind: sheaf.RemedyRetryFailed, Run: r.Arguments()}
 			if snap.Stages(r) != nil { // a retry does not repeat the jobs that have succeeded without the samples
-				remedy = "run the pipeline again"
+				remedy = sheaf.Remedy{Kind: sheaf.RemedyRepeatAll}
 			}
-			warnings = append(warnings,
-				fmt.Sprintf("the input from run %s is incomplete: %d of its %d partitions failed, which its job tolerates; "+
-					"to complete it: %s", id, c.Failed+c.Cancelled, c.Total, remedy))
+			remedies = append(remedies, remedy)
+			warnings = append(warnings, fmt.Sprintf("the input from run %s is incomplete: %d of its %d partitions failed, "+
+				"which its job tolerates", id, c.Failed+c.Cancelled, c.Total))
 		}
 		if direct && unfinished && s.UnavailableOutputs(snap, r) > 0 {
-			warnings = append(warnings, fmt.Sprintf("the input from run %s has outputs that are lost or on nodes that are down; "+
-				"to recompute them: agent job retry -lost %s", id, r.Arguments()))
+			warnings = append(warnings, fmt.Sprintf("the input from run %s has outputs that are lost or on nodes that are down", id))
+			remedies = append(remedies, sheaf.Remedy{Kind: sheaf.RemedyRetryLost, Run: r.Arguments()})
 		}
 	}
-	return warnings
+	return warnings, remedies
 }

@@ -1,6 +1,7 @@
 package sheaf
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -32,6 +33,8 @@ type Error struct {
 	Limit string `json:"limit,omitempty"` // the limit that was exceeded, with its unit
 	Hint  string `json:"hint,omitempty"`  // how to fix it
 	Err   error  `json:"-"`               // the cause, if any
+	// Remedy, if set, is what Hint stands for. See [Error.HintFor].
+	Remedy Remedy `json:"remedy,omitzero"`
 	// Unsent is set by package api if a request reached no agent, and so has changed nothing.
 	Unsent bool `json:"-"`
 }
@@ -71,9 +74,20 @@ func (e *Error) WithLimitf(format string, args ...any) *Error {
 // WithHint returns a copy of e with a remedy.
 func (e *Error) WithHint(hint string) *Error {
 	c := *e
-	c.Hint = hint
+	c.Hint, c.Remedy = hint, Remedy{}
 	return &c
 }
+
+// WithRemedy is [Error.WithHint] for advice whose words depend on the reader. run may be "".
+func (e *Error) WithRemedy(kind RemedyKind, run string) *Error {
+	c := *e
+	c.Remedy = Remedy{Kind: kind, Run: run}
+	c.Hint = c.Remedy.For(Reader{})
+	return &c
+}
+
+// HintFor returns the hint in the words for a reader.
+func (e *Error) HintFor(reader Reader) string { return cmp.Or(e.Remedy.For(reader), e.Hint) }
 
 // WithHintf is [Error.WithHint] with formatting.
 func (e *Error) WithHintf(format string, args ...any) *Error {

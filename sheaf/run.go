@@ -61,6 +61,7 @@ type RunSummary struct {
 	Backups      int             `json:"backups,omitempty"`       // running second attempts at slow partitions
 	Failures     []ErrorGroup    `json:"failures,omitempty"`      // grouped by message, at most 10
 	Warnings     []string        `json:"warnings,omitempty"`      // from the split and from checks during the run
+	Remedies     []Remedy        `json:"remedies,omitempty"`      // for the warnings about the results that it reads
 	Conflict     *OutputConflict `json:"conflict,omitempty"`      // the first one found between committed outputs: the merge will fail
 	Unreached    int             `json:"unreached,omitempty"`     // committed outputs that are lost or on nodes that are down
 	Copies       *SingleCopies   `json:"copies,omitempty"`        // of a finished run; absent with one client, or with copies = 1

@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
+	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/runlist"
 	"github.com/sheaf-run/agent/server/scheduler"
@@ -199,14 +200,15 @@ func (a *API) planPlacement(job *sheaf.Job, reads []sheaf.RunID) api.PlanReply {
 	got := a.Server.DryRun(*job)
 	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Slots(*job), Reads: reads,
 		Warnings: missingAttributes(job, a.Server.Snapshot())}
-	out.Warnings = append(out.Warnings, a.Server.InputWarnings(a.Server.Snapshot(), reads, true)...)
+	warnings, remedies := a.Server.InputWarnings(a.Server.Snapshot(), reads, true)
+	out.Warnings, out.Remedies = append(out.Warnings, warnings...), remedies
 	spare, _ := a.Server.Snapshot().Quota(job.Namespace).Limit.Spare(nil, state.Reservation(job.Task.Resources))
 	out.Slots = min(out.Slots, spare)
 	if got.Nodes == 0 {
 		out.Obstacles = append(out.Obstacles, api.Reason{What: "the cluster has no nodes yet"})
 	}
 	for _, r := range got.Reasons {
-		out.Obstacles = append(out.Obstacles, api.Reason{What: r.Text, Nodes: len(r.Nodes)})
+		out.Obstacles = append(out.Obstacles, api.Reason{What: r.Text, Nodes: len(r.Nodes), LacksInput: r.Code == match.NoSource})
 	}
 	full := 0
 	for _, r := range got.Preferred {
@@ -331,8 +333,8 @@ func (a *API) summary(ctx context.Context, in *struct {
 	}
 	p := a.Server.Progress(r.ID)
 	out.Rate, out.Slowest, out.Waiting, out.Stuck, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Stuck, p.Backups
-	out.Warnings = slices.Concat(r.Warnings(), unusableHosts(snap, r), memoryRestarts(snap, r),
-		a.Server.InputWarnings(snap, r.Reads, r.Status != sheaf.RunSucceeded))
+	warnings, remedies := a.Server.InputWarnings(snap, r.Reads, r.Status != sheaf.RunSucceeded)
+	out.Warnings, out.Remedies = slices.Concat(r.Warnings(), unusableHosts(snap, r), memoryRestarts(snap, r), warnings), remedies
 	if reasons := a.Server.NotAccepted(snap, r); r.Status == sheaf.RunFailed && len(reasons) > 0 { // the log knows only of their silence
 		out.Error = strings.TrimPrefix(out.Error+"; ", "; ") + strings.Join(reasons, "; ")
 	}

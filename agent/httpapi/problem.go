@@ -19,7 +19,7 @@ import (
 )
 
 // Problem is the body of every error response, application/problem+json (RFC 9457), with the additional members code,
-// field, limit and hint.
+// field, limit, hint and remedy.
 type Problem struct {
 	Title  string      `json:"title"`           // the text of the HTTP status
 	Status int         `json:"status"`          // the HTTP status
@@ -28,6 +28,8 @@ type Problem struct {
 	Field  string      `json:"field,omitempty"` // the option, argument or JSON path at fault
 	Limit  string      `json:"limit,omitempty"` // the limit that was exceeded, with its unit
 	Hint   string      `json:"hint,omitempty"`  // how to fix it
+	// Remedy is what the hint stands for, if its words depend on who reads it.
+	Remedy sheaf.Remedy `json:"remedy,omitzero"`
 }
 
 // Error returns the detail.
@@ -92,6 +94,7 @@ func toProblem(err error) *Problem {
 	var domainErr *sheaf.Error
 	if errors.As(err, &domainErr) {
 		p.Code, p.Field, p.Limit, p.Hint = domainErr.Class, domainErr.Field, domainErr.Limit, domainErr.Hint
+		p.Remedy = domainErr.Remedy
 	}
 	p.Status = httpStatus(p.Code)
 	p.Title = http.StatusText(p.Status)

@@ -101,7 +101,8 @@ func (l *ndjsonWriter) finish(err error) error {
 // toStreamError converts an error to the last line of a stream.
 func toStreamError(err error) api.StreamError {
 	p := toProblem(err)
-	return api.StreamError{Error: &sheaf.Error{Class: p.Code, Msg: p.Detail, Field: p.Field, Limit: p.Limit, Hint: p.Hint}}
+	return api.StreamError{Error: &sheaf.Error{Class: p.Code, Msg: p.Detail, Field: p.Field, Limit: p.Limit, Hint: p.Hint,
+		Remedy: p.Remedy}}
 }
 
 // readPieces returns a reader of the data that a node streams.
@@ -127,7 +128,7 @@ func nodeError(node sheaf.NodeID, err error) error {
 	case codes.PermissionDenied:
 		return sheaf.Denied.New(s.Message())
 	case codes.DataLoss:
-		return sheaf.NotFound.Errorf("node %s: %s", node, s.Message()).WithHint("`agent job retry -lost` makes it again")
+		return sheaf.NotFound.Errorf("node %s: %s", node, s.Message()).WithRemedy(sheaf.RemedyRetryLost, "")
 	}
 	return class.Errorf("query node %s: %s", node, s.Message())
 }

@@ -122,8 +122,7 @@ func (x *result) lostError(partition int) error {
 	if _, _, ok := sheaf.CutUpload(string(x.run)); ok {
 		return sheaf.Unavailable.Errorf("no node has pack %d", partition)
 	}
-	return sheaf.Unavailable.Errorf("run %s no longer has the output of partition %d", x.run, partition).
-		WithHintf("`agent job retry -lost %s` recomputes it", x.run)
+	return sheaf.Unavailable.Errorf("run %s no longer has the output of partition %d", x.run, partition) // its summary has the remedy
 }
 
 // locateInPage returns the location of a partition from a list that may contain it.

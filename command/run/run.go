@@ -49,6 +49,7 @@ func Bind(c *cobra.Command, env target.Env, on *target.Flags) func(c *cobra.Comm
 
 // run runs the jobs of a jobspec, a feed or a command on a target.
 func run(ctx context.Context, env target.Env, req *request.Request, kind target.Kind, argument string) error {
+	env.UI.OwnsRuns, env.UI.HasFlags = true, req.Jobspec.File == ""
 	linger := env.Linger
 	if req.Feed { // it lingers once for all its runs
 		feed.EncodeRemedies(env.UI)

@@ -20,6 +20,7 @@ func (r *Runner) adapt(jobs []*sheaf.Job) error {
 	namespace := r.selectNamespace(jobs[0])
 	for _, job := range jobs {
 		job.Namespace = namespace
+		job.Failure.KeepOutput = job.Failure.KeepOutput || r.KeepFailed
 		r.Builder.ApplyImage(job)
 		if r.ownsRuns() && !job.Reuse && r.Builder.MayMissFiles(job) {
 			setMeta(job, deps.FindMissesMeta, "true")

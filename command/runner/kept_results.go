@@ -111,8 +111,11 @@ func (s *session) findUnwritten() (u unwritten, path string) {
 	return u, ""
 }
 
-// rescue saves the results that could not be written to -o because of cause. It returns the error for the user.
+// rescue saves the results that could not be written to -o because of cause. It returns the error for the user, or errLostOutputs.
 func (s *session) rescue(ctx context.Context, runs []sheaf.RunSummary, cause error, write func(dir string) error) error {
+	if err := s.checkLosses(ctx, runs, cause); err != nil {
+		return err
+	}
 	if cause == nil || s.Dir == "" || ctx.Err() != nil || !s.losesResults() {
 		return cause
 	}

@@ -3,6 +3,7 @@ package runner
 import (
 	"cmp"
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // pipelineLayout shows a line for each job, and writes JOB/OUTPUT below -o.
@@ -25,6 +27,8 @@ func (l *pipelineLayout) selectJobs(all []*sheaf.Job) ([]*sheaf.Job, error) {
 	}
 	return jobs, cmp.Or(pipeline.CheckDir(l.UI, jobs, l.Dir, l.leavesOutResults()), pipeline.CheckBucket(l.UI, jobs, l.Bucket))
 }
+
+func (l *pipelineLayout) plan(ctx context.Context) error { return l.pipeline.Plan(ctx) }
 
 func (l *pipelineLayout) begin() {
 	for _, job := range l.pipeline.Jobs {
@@ -70,12 +74,35 @@ func (l *pipelineLayout) writeUnfinished(ctx context.Context, runs []sheaf.RunSu
 	return l.pipeline.WriteOutputs(ctx, l.downloader(), runs, l.Dir)
 }
 
+// writeFailed writes the outputs of failed attempts, if the jobs keep them and nobody could fetch them later.
+func (l *pipelineLayout) writeFailed(ctx context.Context, runs []sheaf.RunSummary) (err error) {
+	if !l.KeepFailed && (l.On.Standing || l.Dir == "") {
+		return nil
+	}
+	parent := filepath.Join(l.Dir, workdir.FailedName(l.started))
+	for _, run := range runs {
+		if !run.KeepOutput || run.Partitions.Failed == 0 {
+			continue
+		}
+		dir := filepath.Join(parent, run.Name)
+		sum, failedErr := l.downloader().WriteFailed(ctx, string(run.ID), dir, nil)
+		if err = errors.Join(err, failedErr); sum.Files > 0 {
+			l.UI.Notef("%s: %s of failed attempts", phrase.Escape(dir), phrase.Count(sum.Files, "file"))
+		}
+	}
+	return err
+}
+
 func (l *pipelineLayout) finish(ctx context.Context, runs []sheaf.RunSummary) error {
+	write := func(dir string) error { return l.pipeline.WriteOutputs(ctx, l.downloader(), runs, dir) }
+	err := l.rescue(ctx, runs, write(l.Dir), write)
+	if errors.Is(err, errLostOutputs) {
+		return err
+	}
 	if l.variables != nil {
 		l.variables.report(runs)
 	}
-	write := func(dir string) error { return l.pipeline.WriteOutputs(ctx, l.downloader(), runs, dir) }
-	err := l.pipeline.Finish(ctx, l.Conn, runs, l.Dir, l.rescue(ctx, runs, write(l.Dir), write))
+	err = l.pipeline.Finish(ctx, l.Conn, runs, l.Dir, errors.Join(err, l.writeFailed(ctx, runs)))
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return l.endEarly(exit.Interrupted, "interrupted")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/command/job/plan"
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/target"
 	"github.com/sheaf-run/agent/data/bucket"
@@ -40,6 +41,8 @@ type Runner struct {
 	Now, Rerun      bool
 	Flat, Unordered bool
 	DryRun          bool
+	Planning        plan.Options // for the DryRun of a single job
+	KeepFailed      bool
 }
 
 // ConfigureBuilder tells the builder which files must not travel.
@@ -63,6 +66,7 @@ func (r *Runner) Load(ctx context.Context) ([]*sheaf.Job, error) {
 // Run runs the jobs that the flags select of all those in a file, and returns their outcome. It stores standing jobs instead.
 func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) error {
 	s := r.newSession(len(all) == 1 && !r.Style.AlwaysPipeline)
+	r.UI.OwnsRuns = r.ownsRuns()
 	jobs, err := s.layout.selectJobs(all)
 	if err != nil {
 		return err
@@ -86,7 +90,7 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 		s.pipeline.Missed = pipeline.AttachKnownFiles(r.Builder, jobs, state)
 	}
 	resultDirs := s.resultDirs()
-	work := target.Work{Jobs: jobs, State: state, NamesLast: r.Style.NamesLast,
+	work := target.Work{Jobs: jobs, State: state, NamesLast: r.Style.NamesLast, OnlyPlans: r.DryRun && s.pipeline.IsSingle,
 		Grants: localagent.Grants{Secrets: secrets, Publishes: slices.ContainsFunc(jobs, publishes), ProjectDir: r.Builder.Dir(),
 			ResultDirs: resultDirs}}
 	if r.DryRun && r.On.Standing { // it stops no earlier runs
@@ -108,7 +112,7 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 			return err
 		case r.DryRun:
 			s.findRenewed(ctx)
-			return s.pipeline.Plan(ctx)
+			return s.layout.plan(ctx)
 		case r.stores(jobs):
 			return s.store(ctx)
 		}

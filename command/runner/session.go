@@ -30,6 +30,7 @@ type session struct {
 	selectedRegion string        // before the jobs have chosen their home
 	waited         time.Duration // for equal runs; it counts towards Timeout
 
+	hasRemade     bool // see remake
 	started       time.Time
 	unwrittenFile string // would describe a result that does not fit into -o; "" if no later command may take it
 }
@@ -38,6 +39,8 @@ type session struct {
 type layout interface {
 	// selectJobs returns the jobs to run, with their parameters. It checks that their results can be written.
 	selectJobs(all []*sheaf.Job) ([]*sheaf.Job, error)
+	// plan prints what the jobs would run.
+	plan(ctx context.Context) error
 	// begin precedes the first submission.
 	begin()
 	// printDetached prints the runs that the command does not wait for.
@@ -170,6 +173,9 @@ func (s *session) finish(ctx context.Context, runs []sheaf.RunSummary) error {
 	endErr := s.conn.NoteEnd()
 	endErr = errors.Join(endErr, s.keepOutputs(ctx, runs))
 	err := s.layout.finish(ctx, runs)
+	if errors.Is(err, errLostOutputs) {
+		return s.remake(ctx)
+	}
 	if s.keepsRuns() && ctx.Err() == nil && s.Limit == 0 {
 		endErr = errors.Join(endErr, s.pipeline.PruneEarlierRuns(context.WithoutCancel(ctx), s.all))
 	}

@@ -30,7 +30,8 @@ func (Local) Slots() (int, bool) { return 0, false }
 
 // Connect implements [Target].
 func (t Local) Connect(ctx context.Context, work Work, use func(Connection) error) error {
-	opts := localagent.Options{Shell: work.Shell, Grants: work.Grants, Engine: work.Engine, HasChosenEngine: work.IsLocalCommand}
+	opts := localagent.Options{Shell: work.Shell, Grants: work.Grants, Engine: work.Engine, HasChosenEngine: work.IsLocalCommand,
+		OnlyPlans: work.OnlyPlans}
 	c := localConnection{state: work.State, limitsTasks: len(work.Jobs) == 1 && work.Shell == nil}
 	if !c.limitsTasks {
 		opts.MoreJobs = work.Jobs[1:]

@@ -98,6 +98,8 @@ type Work struct {
 	Engine         *localagent.Engine
 	// NamesLast means that `last` may refer to a run also if its cluster ends with the command.
 	NamesLast bool
+	// OnlyPlans means that no task will run.
+	OnlyPlans bool
 }
 
 // Connection is a cluster that takes work.

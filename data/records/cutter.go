@@ -317,7 +317,7 @@ func (c *Cutter) cut(m boundary, b []byte) error {
 func (c *Cutter) Close(read int64) error {
 	if c.quotes.inside || c.scanner != nil && c.scanner.InQuotes() {
 		return sheaf.Invalid.Errorf("it ends within a quoted field, in the record at line %d", c.line).WithField("split.records").
-			WithHint(`add the missing quote; or write records = "lines" if quotes have no meaning in this file`)
+			WithRemedy(sheaf.RemedyCloseQuote, "")
 	}
 	if c.sequences != nil {
 		if err := c.sequences.close(); err != nil {

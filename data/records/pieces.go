@@ -23,7 +23,7 @@ func Collect(rule Rule, cut func(yield func(*sheaf.Piece) error) error) (Pieces,
 		}
 		if rule.MaxPieces > 0 && p.Count > rule.MaxPieces {
 			return sheaf.TooLarge.New("it has too many pieces").WithField("split.max_bytes").WithLimitf("%d pieces", rule.MaxPieces).
-				WithHint("raise max_bytes")
+				WithRemedy(sheaf.RemedyLargerPieces, "")
 		}
 		return nil
 	})

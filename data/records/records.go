@@ -12,7 +12,6 @@ package records
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
@@ -49,42 +48,40 @@ func (r *Rule) capacity(header int64) (int64, error) {
 		return r.MaxBytes - header, nil
 	}
 	return 0, sheaf.Invalid.Errorf("its header of %d bytes leaves no space for records", header).WithField("split.max_bytes").
-		WithLimitf("max_bytes of %d bytes", r.MaxBytes).
-		WithHint("raise max_bytes, or correct header, the number of lines that each piece begins with")
+		WithLimitf("%d bytes for each piece", r.MaxBytes).WithRemedy(sheaf.RemedyFitHeader, "")
 }
 
 func (r *Rule) longHeader() error {
 	return sheaf.Invalid.Errorf("the first %d lines are too long for a header", r.Header).WithField("split.header").
-		WithLimitf("%d MiB", MaxHeader>>20).WithHint("correct header, the number of lines that each piece begins with")
+		WithLimitf("%d MiB", MaxHeader>>20).WithRemedy(sheaf.RemedyCountHeader, "")
 }
 
 // longRecord returns the error for a record that begins at a position such as "line 7".
 func (r *Rule) longRecord(position string) error {
-	hint := "exclude files that are not text with the glob"
+	err := sheaf.Invalid.New("the record at "+position+" is too long").WithField("split.records").WithLimitf("%d MiB", MaxRecord>>20)
 	if r.Kind == sheaf.RecordsCSV {
-		hint = `close the quoted field in it; or write records = "lines" if quotes have no meaning in this file`
+		return err.WithRemedy(sheaf.RemedyCloseQuote, "")
 	}
-	return sheaf.Invalid.New("the record at "+position+" is too long").WithField("split.records").WithLimitf("%d MiB", MaxRecord>>20).
-		WithHint(hint)
+	return err.WithHint("exclude files that are not text with the glob")
 }
 
 // checkPrefix returns an error if a file begins like one whose newlines do not end records.
 func checkPrefix(b []byte) error {
-	unreadable := func(format, hint string) error {
-		return sheaf.Invalid.New("it is " + format + ", which cannot be cut between records").WithField("split.records").WithHint(hint)
+	unreadable := func(format string) *sheaf.Error {
+		return sheaf.Invalid.New("it is " + format + ", which cannot be cut between records").WithField("split.records")
 	}
 	switch format := dialect.BinaryFormat(b); format {
 	case "":
 	case dialect.Parquet:
-		return unreadable(format, `set records to "parquet" to cut it between its row groups`)
+		return unreadable(format).WithRemedy(sheaf.RemedyCutParquet, "")
 	default:
-		return unreadable(format, "convert it to text, plain or compressed by bgzip; or leave records out, so that each file is read whole")
+		return unreadable(format).WithRemedy(sheaf.RemedyReadWhole, "")
 	}
 	if dialect.BeginsWithNUL(b) {
-		return unreadable(dialect.WideText, "convert it to UTF-8 with iconv")
+		return unreadable(dialect.WideText).WithHint("convert it to UTF-8 with iconv")
 	}
 	if e := dialect.DetectEncoding(b); e.Width > 1 {
-		return unreadable(e.String()+" text", fmt.Sprintf("convert it with iconv -f %s -t UTF-8", e))
+		return unreadable(e.String()+" text").WithHintf("convert it with iconv -f %s -t UTF-8", e)
 	}
 	return nil
 }
@@ -108,5 +105,5 @@ func (r *Rule) checkRecord(line []byte, end int64) error {
 		return nil
 	}
 	return sheaf.Invalid.Errorf("the line that ends at byte %d is not a JSON value", end).WithField("split.records").
-		WithHint(`write each value on a line of its own, as jq -c does, or write records = "lines"`)
+		WithRemedy(sheaf.RemedyOneValue, "")
 }

@@ -150,7 +150,7 @@ func (s *sequenceScanner) close() error {
 
 func (s *sequenceScanner) invalid(format string, line int64) error {
 	return sheaf.Invalid.Errorf(format, line).WithField("split.records").
-		WithHint("repair the file, or set records to the format that it has")
+		WithRemedy(sheaf.RemedyNameFormat, "")
 }
 
 // scanSequences finds the boundaries between the records in b.

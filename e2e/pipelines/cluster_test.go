@@ -34,6 +34,26 @@ job "last" {
 }
 `
 
+// TestInputOfThisMachine: the run waited without a word about -on cluster.
+func TestInputOfThisMachine(t *testing.T) {
+	t.Parallel()
+	a, dir := harness.StartDev(t), t.TempDir()
+	file := filepath.Join(dir, "p.hcl")
+	harness.WriteFile(t, file, `job "list" {
+  input "in" { source = "/usr/share/common-licenses" }
+  shell = "ls in"
+}`)
+	if r := a.Run("job", "run", file, "-detach"); r.Code != 0 || !strings.Contains(r.Stderr, "add -on cluster") {
+		t.Errorf("got exit code %d and\n%s\nwant 0 and the advice to upload", r.Code, r.Stderr)
+	}
+	if r := a.Run("job", "run", file, "-on", "cluster", "-resume"); r.Code != 0 || strings.Contains(r.Stderr, "add -on cluster") {
+		t.Errorf("got exit code %d and\n%s\nwant 0 and no advice", r.Code, r.Stderr)
+	}
+	if got := a.MustRun("job", "plan", file, "-on", "cluster", "-resume"); !strings.Contains(got, "would run 0 of 1") {
+		t.Errorf("got the plan\n%s\nwant it to reuse the partition", got)
+	}
+}
+
 func TestClusterRunsAllJobsOrNone(t *testing.T) {
 	t.Parallel()
 	a, dir := harness.StartDev(t), t.TempDir()

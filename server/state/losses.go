@@ -17,11 +17,10 @@ func (r *Run) Arguments() string {
 
 // LossError returns an error about a lost part of the run's result, with the remedy.
 func (r *Run) LossError(class sheaf.Class, msg string) *sheaf.Error {
-	hint := "`agent job retry -lost " + r.Arguments() + "` makes it again"
 	if url := r.PublishedURL(); url != "" && !r.Result.Superseded {
-		hint = "the result was published at " + url + "; " + hint
+		msg += "; the result was published at " + url
 	}
-	return class.New(msg).WithHint(hint)
+	return class.New(msg).WithRemedy(sheaf.RemedyRetryLost, r.Arguments())
 }
 
 // PublishedURL returns the URL of the run's published manifest or CAR file, or "".

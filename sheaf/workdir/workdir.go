@@ -1,7 +1,10 @@
 // Package workdir has the names by which clients, drivers and `agent run` know the workspace of a task.
 package workdir
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 const (
 	// Reference is the run-time reference to the absolute path of the working directory. Only tasks with a workspace have it.
@@ -23,11 +26,15 @@ const OutName = ReservedPrefix + "out"
 const (
 	ReplacedPrefix = ReservedPrefix + "replaced-" // files that it would have replaced or removed
 	KeptPrefix     = ReservedPrefix + "kept-"     // the {out} of unfinished tasks
+	failedPrefix   = ReservedPrefix + "failed-"   // the files of failed tasks, on request
 )
+
+// FailedName returns the name of the directory for the failed tasks of a command.
+func FailedName(t time.Time) string { return failedPrefix + t.Format("20060102-150405") }
 
 // IsAside reports whether a name is that of such a directory.
 func IsAside(name string) bool {
-	return strings.HasPrefix(name, ReplacedPrefix) || strings.HasPrefix(name, KeptPrefix)
+	return strings.HasPrefix(name, ReplacedPrefix) || strings.HasPrefix(name, KeptPrefix) || strings.HasPrefix(name, failedPrefix)
 }
 
 // StateDir has the records of -portable. It is in -o, or else in the working directory.

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/jobfiles"
 	"github.com/sheaf-run/agent/userfiles/userfile"
@@ -30,6 +31,8 @@ type Builder struct {
 	ResultDir string
 	// LinkEnvironments means that exec tasks find the environments next to their jobspec as links, so no files of them are sent.
 	LinkEnvironments bool
+	// Resumes turns on reuse for the jobs that do not state it.
+	Resumes bool
 	// InheritsVariables means that exec tasks get all variables of the caller.
 	InheritsVariables bool
 	// Env has the variables that the caller will add to the tasks of a jobspec. The files that they name are sent.
@@ -101,7 +104,7 @@ func (b *Builder) Build(c *cobra.Command, args []string) ([]*sheaf.Job, error) {
 	case b.FromFlags() && len(args) > 0 && dash != 0:
 		err = exit.Usagef("unexpected argument %q: the command goes after --, and -image, -wasm and -exec take no jobspec", args[0])
 	case b.FromFlags():
-		b.UI.JobFromFlags = true
+		b.UI.HasFlags = true
 		job, err = b.flags.newJob(args, c.Flags())
 	case dash > 0 || len(args) != 1:
 		err = exit.Usagef("`%s` takes one file, or -- and a command\nusage: %s", c.CommandPath(), c.UseLine())
@@ -124,6 +127,9 @@ func (b *Builder) Build(c *cobra.Command, args []string) ([]*sheaf.Job, error) {
 		return nil, err
 	}
 	if b.FromFlags() {
+		if b.Resumes {
+			jobspec.ReuseByDefault(job)
+		}
 		if err := cmp.Or(passPlaceholders(job), checkPublish(job)); err != nil {
 			return nil, err
 		}

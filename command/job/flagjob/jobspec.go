@@ -64,7 +64,7 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 		src = *b.flags.jobspec
 	}
 	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ(), Local: local,
-		ForImage: b.Image != "" && !local, IsStored: b.IsLasting}
+		Reuses: b.Resumes, ForImage: b.Image != "" && !local, IsStored: b.IsLasting}
 	for _, assignment := range v.vars {
 		name, value, ok := strings.Cut(assignment, "=")
 		if !ok {

@@ -98,7 +98,7 @@ func (r *Printer) lostError() error {
 		lost = lost.Add(i)
 	}
 	return sheaf.Unavailable.Errorf("the logs of partition %s are lost with their outputs", sheaf.Shorten(lost.String(), 60)).
-		WithHintf("`agent job retry -lost %s` makes them again", r.Conn.RunArgs(sheaf.RunID(r.Run)))
+		WithRemedy(sheaf.RemedyRetryLost, r.Conn.RunArgs(sheaf.RunID(r.Run)))
 }
 
 // setOpened records whether the log of the requested attempt at a partition could be opened.

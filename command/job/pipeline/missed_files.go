@@ -67,6 +67,13 @@ func (m *MissedFiles) report(id sheaf.RunID) *traceReport {
 	return m.traces[id]
 }
 
+// ForgetRuns makes the next submission cover all jobs. m may be nil.
+func (m *MissedFiles) ForgetRuns() {
+	if m != nil {
+		clear(m.kept)
+	}
+}
+
 // AttachMissed gives the jobs the files that their ended runs have missed, and reports whether they need another submission.
 func (p *Pipeline) AttachMissed(ctx context.Context, runs []sheaf.RunSummary) (needsRerun bool, err error) {
 	m := p.Missed

@@ -10,7 +10,6 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/plan"
-	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -40,7 +39,7 @@ func (p *Pipeline) Plan(ctx context.Context) error {
 	for _, job := range p.Jobs {
 		r, err := p.planJob(ctx, job, plans)
 		if err != nil {
-			return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, phrase.WithHint(err))}
+			return fmt.Errorf("job %q: %w", job.Name, err)
 		}
 		plans = append(plans, r)
 		names = append(names, job.Name)
@@ -101,6 +100,7 @@ func (p *Pipeline) countEligible(ctx context.Context, job sheaf.Job) (eligible i
 		return 0, err
 	}
 	p.UI.WarnEscaped(placement.Warnings...)
+	p.UI.Advise(placement.Remedies)
 	return placement.Eligible, nil
 }
 

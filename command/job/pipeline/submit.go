@@ -11,10 +11,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/plan"
-	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/bucket"
-	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/resume/localrun"
 	"github.com/sheaf-run/agent/sheaf"
@@ -71,7 +69,7 @@ func (p *Pipeline) Submit(ctx context.Context, send func(context.Context, api.Su
 		case err == nil:
 		case !p.IsSingle:
 			p.withdraw(ctx, sent)
-			return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, phrase.WithHint(err))}
+			return fmt.Errorf("job %q: %w", job.Name, err)
 		default:
 			if len(sent) > 0 && !p.IsOwned {
 				WarnMaybeCreated(p.UI, req.ID, err)
@@ -121,15 +119,17 @@ func (p *Pipeline) checkPlacement(ctx context.Context, job sheaf.Job) error {
 		return ctx.Err() // the submission reports other errors
 	}
 	p.UI.WarnEscaped(placement.Warnings...)
+	p.UI.Advise(placement.Remedies)
 	if p.IsOwned {
 		return plan.CheckPlacement(placement)
 	}
+	plan.AdviseUpload(p.UI, &job, placement)
 	return nil
 }
 
 // needsPlan reports whether the agent may have warnings about a job that following its run would not show.
 func (p *Pipeline) needsPlan(job *sheaf.Job) bool {
-	return len(jobspec.NodeAttributes(job)) > 0 || p.IsDetached && readsResults(job)
+	return len(jobspec.NodeAttributes(job)) > 0 || p.IsDetached && readsResults(job) || plan.LocalInput(job) != ""
 }
 
 // readsResults reports whether a job reads the result of another run.

@@ -18,10 +18,13 @@ type diffReport struct {
 	Diff       []api.DiffLine `json:"diff"`
 }
 
-// Diff shows which partitions of a job would run, and why.
-func (p *Planner) Diff(ctx context.Context, job *sheaf.Job) error {
-	r := diffReport{Job: job.Name, Diff: []api.DiffLine{}}
+// diff compares a job with its earlier runs. rerun is as in [Options].
+func (p *Planner) diff(ctx context.Context, job *sheaf.Job, rerun string) (r diffReport, warnings []string, err error) {
+	r = diffReport{Job: job.Name, Diff: []api.DiffLine{}}
 	total, err := p.Client.Diff(ctx, *job, func(line api.DiffLine) error {
+		if rerun != "" {
+			line = api.DiffLine{First: line.First, Last: line.Last, Reasons: []string{rerun}}
+		}
 		r.Diff = append(r.Diff, line)
 		n := line.Last - line.First + 1
 		if line.From != "" {
@@ -31,11 +34,17 @@ func (p *Planner) Diff(ctx context.Context, job *sheaf.Job) error {
 		}
 		return nil
 	})
-	if err != nil {
-		return previewError(err)
-	}
-	p.UI.WarnEscaped(total.Warnings...)
 	r.Partitions = total.Partitions
+	return r, total.Warnings, previewError(err)
+}
+
+// printDiff shows which partitions of a job would run, and why.
+func (p *Planner) printDiff(ctx context.Context, job *sheaf.Job, rerun string) error {
+	r, warnings, err := p.diff(ctx, job, rerun)
+	if err != nil {
+		return err
+	}
+	p.UI.WarnEscaped(warnings...)
 	if ok, err := p.UI.Encode(r, job.Name); ok {
 		return err
 	}

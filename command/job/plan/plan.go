@@ -6,9 +6,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
+	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
@@ -26,6 +30,7 @@ type Planner struct {
 type report struct {
 	Job        string               `json:"job"`
 	Partitions int                  `json:"partitions"`
+	Reused     int                  `json:"reused"` // of those
 	Split      *api.PreviewTotal    `json:"split,omitempty"`
 	First      []json.RawMessage    `json:"first,omitempty"` // partitions
 	Parameters []sheaf.JobParameter `json:"parameters,omitempty"`
@@ -33,11 +38,21 @@ type report struct {
 	Changes    []string             `json:"changes,omitempty"` // to the standing job with this name
 }
 
-// Plan prints what a job would run and where, with its first n partitions.
-func (p *Planner) Plan(ctx context.Context, job *sheaf.Job, n int) (err error) {
+// Options say what the plan of a job shows.
+type Options struct {
+	Partitions int    // how many to list
+	Diff       bool   // the comparison with earlier runs, and nothing else
+	Rerun      string // why the job would reuse nothing, or ""
+}
+
+// Plan prints what a job would run and where, with its first partitions.
+func (p *Planner) Plan(ctx context.Context, job *sheaf.Job, o Options) (err error) {
+	if o.Diff {
+		return p.printDiff(ctx, job, o.Rerun)
+	}
 	r := &report{Job: job.Name, Partitions: job.Count, Parameters: job.Parameters}
 	if ListsPartitions(job) {
-		if err := p.previewSplit(ctx, job, max(n, 1), r); err != nil {
+		if err := p.previewSplit(ctx, job, max(o.Partitions, 1), r); err != nil {
 			return err
 		}
 	}
@@ -62,6 +77,12 @@ func (p *Planner) Plan(ctx context.Context, job *sheaf.Job, n int) (err error) {
 	case job.Multiregion == nil && job.Type == sheaf.JobOps:
 		r.Partitions = r.Placement.Eligible // one partition on each eligible node
 	}
+	if job.Reuse && o.Rerun == "" && r.Placement.Eligible > 0 {
+		diff, _, err := p.diff(ctx, job, "")
+		if r.Reused = diff.Reused; err != nil {
+			p.UI.Warnf("cannot tell what would be reused: %s", phrase.WithHint(err))
+		}
+	}
 	if ok, err := p.UI.Encode(r, job.Name); ok {
 		if err == nil && r.Placement.Eligible == 0 {
 			err = &exit.Error{Code: exit.Unplaced}
@@ -69,9 +90,16 @@ func (p *Planner) Plan(ctx context.Context, job *sheaf.Job, n int) (err error) {
 		return err
 	}
 
-	p.UI.Printf("job %q would run %s", job.Name, phrase.Count(r.Partitions, "partition"))
+	p.UI.Printf("job %q would run ", job.Name)
+	if r.Reused > 0 {
+		p.UI.Printf("%s of ", phrase.Comma(r.Partitions-r.Reused))
+	}
+	p.UI.Printf("%s", phrase.Count(r.Partitions, "partition"))
 	if job.Multiregion != nil {
 		p.UI.Printf(" over %s", phrase.Count(len(r.Placement.Regions), "region"))
+	}
+	if r.Reused > 0 {
+		p.UI.Printf(", and reuse the outputs of %s", phrase.Comma(r.Reused))
 	}
 	p.UI.Println()
 	p.printSchedule(job, r.Changes)
@@ -82,10 +110,12 @@ func (p *Planner) Plan(ctx context.Context, job *sheaf.Job, n int) (err error) {
 	if err := p.printSplit(job, r); err != nil {
 		return err
 	}
+	AdviseUpload(p.UI, job, r.Placement)
 	if err := CheckPlacement(r.Placement); err != nil {
 		return err
 	}
 	p.UI.WarnEscaped(r.Placement.Warnings...)
+	p.UI.Advise(r.Placement.Remedies)
 	for _, id := range r.Placement.Reads {
 		p.UI.Printf("it reads the result of run %s\n", id)
 	}
@@ -154,6 +184,28 @@ func CheckPlacement(placement api.PlanReply) error {
 		message += "\n  " + formatObstacle(reason)
 	}
 	return &exit.Error{Code: exit.Unplaced, Msg: message}
+}
+
+// LocalInput returns the path of the first input that nodes are to read themselves, and that this machine has; or "".
+func LocalInput(job *sheaf.Job) string {
+	for _, in := range job.Inputs {
+		if in.Upload || in.Region != "" || !strings.HasPrefix(in.Source, "file:") {
+			continue
+		}
+		path := upload.LocalPath(in.Source)
+		if _, err := os.Stat(path); err == nil {
+			return path
+		}
+	}
+	return ""
+}
+
+// AdviseUpload warns if no node can run a job, and sending an input from this machine may help.
+func AdviseUpload(ui *output.UI, job *sheaf.Job, placement api.PlanReply) {
+	lacksInput := slices.ContainsFunc(placement.Obstacles, func(r api.Reason) bool { return r.LacksInput })
+	if path := LocalInput(job); path != "" && lacksInput && placement.Eligible == 0 {
+		ui.Warnf("no node can read the inputs of job %q, such as %q\nto send them from this machine, add -on cluster", job.Name, path)
+	}
 }
 
 // formatObstacle formats a reason with the number of nodes that it applies to.

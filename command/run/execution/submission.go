@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deps"
@@ -23,6 +24,8 @@ type Submission struct {
 	Prefetch func(ctx context.Context, batch []api.Ended)
 	// FetchFiles is called before Files gets a partition that has succeeded, once the uploads have space for it. See [progress.Follower].
 	FetchFiles func(ctx context.Context, e api.Ended) (attempt uint32)
+	// FetchFailed is set if tasks work on copies. It downloads the files of a partition that has failed.
+	FetchFailed func(ctx context.Context, e api.Ended, to *place.Failed) error
 	// Handled gets each partition that has succeeded, when its files are in place and recorded, or will not be.
 	Handled func(partition int, isPlaced bool)
 	// Written is set if tasks work in place. It returns the directory of a success's {out}, if that can be committed from there, or "".

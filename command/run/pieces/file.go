@@ -283,19 +283,3 @@ func (f *file) find(ctx context.Context, o *Options, maxBytes int64) (err error)
 		return nil
 	})
 }
-
-// flagNames turns the arguments of a jobspec in a hint into flags.
-var flagNames = strings.NewReplacer(`write records = "lines"`, "add -records lines", `set records to "parquet"`, "use -records parquet",
-	"set records to", "set -records to", "leave records out", "leave -pipe and -records out", "max_bytes", "-max-bytes",
-	"correct header", "correct -header")
-
-// withFlagHint rewrites an error of package records for a user who typed flags.
-func withFlagHint(err error) error {
-	var e *sheaf.Error
-	if !errors.As(err, &e) || !strings.HasPrefix(e.Field, "split.") {
-		return err
-	}
-	rewritten := *e
-	rewritten.Field, rewritten.Hint, rewritten.Limit = "", flagNames.Replace(e.Hint), flagNames.Replace(e.Limit)
-	return &rewritten
-}

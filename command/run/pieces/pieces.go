@@ -139,7 +139,7 @@ func (s *Set) eachFile(ctx context.Context, do func(context.Context, *file) erro
 				return err
 			}
 			if err := do(groupCtx, f); err != nil {
-				return fmt.Errorf("cut %q: %w", f.name, withFlagHint(err))
+				return fmt.Errorf("cut %q: %w", f.name, err)
 			}
 			return nil
 		})

@@ -26,6 +26,7 @@ type Failure struct {
 func (f *Failure) bind(flags *pflag.FlagSet) {
 	flags.IntVar(&f.Retries, "retries", 0, "run a failed task up to `N` more times; default: 0")
 	flags.BoolVar(&f.Checkpoint, "checkpoint", false, "give each task $SHEAF_CHECKPOINT_DIR, which a retry or -resume finds as it was left")
+	flags.BoolVar(&f.Policy.KeepOutput, "keep-failed", false, "keep the files of failed tasks in a directory .sheaf-failed-TIME")
 	flags.DurationVar(&f.Timeout, "timeout", 0,
 		"kill a task that runs longer than this `DURATION`, such as 90s; it counts as failed; default: no limit")
 	flags.StringVar(&f.tolerateText, "tolerate", "", "exit with code 0 if at most `N` tasks fail, or a share such as 1%")

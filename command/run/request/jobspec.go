@@ -16,7 +16,8 @@ var (
 	// jobspecFlags apply only to `agent run FILE`.
 	jobspecFlags = []string{"only", "limit", "var", "var-file", "param", "secret"}
 	// sharedFlags apply to a jobspec and to a command. A jobspec always resumes.
-	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "rerun", "json", "t", "q", "ui", "env", "detach", "via"}
+	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "rerun", "json", "t", "q", "ui", "env", "detach", "via",
+		"keep-failed"}
 )
 
 // Jobspec selects the jobs of a file.

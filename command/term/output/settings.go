@@ -32,7 +32,7 @@ func SettingFlag(path string) string { return settingFlags[strings.TrimPrefix(pa
 // Setting returns what the user would write to set an argument of the form BLOCK.NAME: its flag if flags define the job, and otherwise HCL.
 func (ui *UI) Setting(path, value string) string {
 	flag := SettingFlag(path)
-	if ui.JobFromFlags && flag != "" {
+	if ui.HasFlags && flag != "" {
 		return flag + " " + value
 	}
 	if _, err := strconv.Atoi(value); err != nil {
@@ -44,7 +44,7 @@ func (ui *UI) Setting(path, value string) string {
 
 // NameFlags replaces the arguments that a node's message names with their flags, if flags define the job.
 func (ui *UI) NameFlags(message string) string {
-	if !ui.JobFromFlags {
+	if !ui.HasFlags {
 		return message
 	}
 	for _, path := range []string{"resources.memory", "resources.disk"} { // the others that nodes name have no flag

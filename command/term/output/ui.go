@@ -53,8 +53,8 @@ type UI struct {
 
 	// Rewriter, if set, adapts the command lines in hints, warnings and errors, so that they work when pasted.
 	Rewriter func(string) string
-	// JobFromFlags records that flags define the job, so that hints name flags instead of the arguments of a jobspec.
-	JobFromFlags bool
+	// Reader decides the words of remedies.
+	sheaf.Reader
 	// FormatUsed records that the command supports -json and -t.
 	FormatUsed bool
 
@@ -102,6 +102,15 @@ func (ui *UI) Hintf(format string, args ...any) {
 // Notef prints a fact about the items, files, variables or results of this run to stderr. -q does not hide it.
 func (ui *UI) Notef(format string, args ...any) {
 	fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, ui.Rewrite(fmt.Sprintf(format, args...)), Dim))
+}
+
+// Advise prints the remedies for warnings to stderr.
+func (ui *UI) Advise(remedies []sheaf.Remedy) {
+	for _, r := range slices.Compact(slices.Clone(remedies)) {
+		if advice := r.For(ui.Reader); advice != "" {
+			ui.Notef("  %s", phrase.Escape(advice))
+		}
+	}
 }
 
 // Warn prints each warning to stderr.
@@ -156,7 +165,7 @@ func (ui *UI) Error(prefix string, err error) {
 	message := prefix + ui.Rename(err.Error())
 	e, ok := errors.AsType[*sheaf.Error](err)
 	if ok && e.Hint != "" {
-		message += "\n  " + ui.Rewrite(e.Hint)
+		message += "\n  " + ui.Rewrite(e.HintFor(ui.Reader))
 	}
 	fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, message, Red))
 }

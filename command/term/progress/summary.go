@@ -28,6 +28,7 @@ func PrintProblems(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 		PrintOutcome(ui, ui.Stderr, s, runArgs)
 	default:
 		ui.WarnEscaped(s.Warnings...)
+		ui.Advise(s.Remedies)
 	}
 }
 
@@ -65,10 +66,10 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 		fmt.Fprintln(w, "copies:", output.SingleCopies(*s.Copies))
 	}
 	printEach(w, "warning:", s.Warnings...)
+	printRemedies(ui, w, s.Remedies...)
 	if s.Unreached > 0 {
 		fmt.Fprintf(w, "warning: the result is incomplete: %s lost or on nodes that are down\n", phrase.Count(s.Unreached, "output"))
-		fmt.Fprintf(w, "  start the nodes that are down, or make the outputs again: agent job retry -lost %s\n",
-			cmp.Or(runArgs, string(s.ID)))
+		printRemedies(ui, w, sheaf.Remedy{Kind: sheaf.RemedyRetryLost, Run: cmp.Or(runArgs, string(s.ID))})
 	}
 	PrintLogGaps(w, s)
 	if s.LeftFiles && s.Status == sheaf.RunSucceeded {
@@ -81,6 +82,12 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 	}
 	if runArgs != "" {
 		hintRemedies(ui, s, runArgs)
+	}
+}
+
+func printRemedies(ui *output.UI, w io.Writer, remedies ...sheaf.Remedy) {
+	for _, r := range slices.Compact(slices.Clone(remedies)) {
+		printEach(w, " ", r.For(ui.Reader))
 	}
 }
 
@@ -179,6 +186,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string, nodeLabel fu
 		fmt.Fprintln(w, "this run is a trial with -limit, so its result is not whole")
 	}
 	printEach(w, "warning:", s.Warnings...)
+	printRemedies(ui, w, s.Remedies...)
 }
 
 // printEach prints a line with the label for each value that is not empty.

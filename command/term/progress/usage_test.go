@@ -31,7 +31,7 @@ func TestUsageHints(t *testing.T) {
 		{sheaf.Usage{Cores: 8, Partitions: 1, CPUMs: 9, DurationMs: 10}, true, "r", ""},
 	} {
 		s := sheaf.RunSummary{RunStub: sheaf.RunStub{Status: sheaf.RunSucceeded}, Usage: &tc.usage}
-		got := strings.Join(usageHints(&output.UI{JobFromFlags: tc.flags}, s, tc.run), "\n")
+		got := strings.Join(usageHints(&output.UI{HasFlags: tc.flags}, s, tc.run), "\n")
 		if !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 			t.Errorf("%+v: got %q, want %q", tc.usage, got, tc.want)
 		}

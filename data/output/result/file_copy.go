@@ -122,7 +122,7 @@ func (c *fileCopy) copyPart(ctx context.Context, p sheaf.Part) error {
 			cause = onCorrupt(ctx, c.line.File, p)
 		}
 		return sheaf.Conflict.Errorf("partition %d, attempt %d: the bytes have the digest %s, not %s",
-			p.Partition, p.Attempt, got, p.SHA256).WithCause(cause).WithHint("try again, or make it again with agent job retry -lost")
+			p.Partition, p.Attempt, got, p.SHA256).WithCause(cause).WithRemedy(sheaf.RemedyRetryLost, string(c.w.src.Run))
 	}
 	c.offset += p.Size
 	return nil

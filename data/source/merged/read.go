@@ -114,8 +114,7 @@ func (f *file) corruptError(p sheaf.Part) error {
 	if f.corrupt != nil {
 		return f.corrupt(f.ctx, f.meta, p)
 	}
-	return sheaf.Unavailable.Errorf("%q is corrupt: the output of partition %d differs from the committed one", f.meta.Path, p.Partition).
-		WithHint("run `agent job retry -lost` for that run")
+	return sheaf.Unavailable.Errorf("%q is corrupt: the output of partition %d differs from the committed one", f.meta.Path, p.Partition)
 }
 
 func (f *file) closePart() error {

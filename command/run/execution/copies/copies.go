@@ -207,7 +207,7 @@ func (t *Transport) Attach(s *execution.Submission) {
 		}
 		return t.receiver.downloads[e.Partition].attempt(e)
 	}
-	s.Files, s.Handled = t.receiver, t.reporter.add
+	s.Files, s.Handled, s.FetchFailed = t.receiver, t.reporter.add, d.fetchFailed
 }
 
 // WarnAboutRun names the files that tasks have looked for, and that did not travel.

@@ -1,0 +1,65 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// The cluster of one command has no second copy of an output that it has kept from an earlier command. So if that turns out to be
+// corrupt, the command submits its jobs once more, and they reuse all but the lost outputs.
+
+// lossPolls is how often a command that has failed to write -o looks for a loss. A node reports damage in the background.
+const (
+	lossPolls        = 5
+	lossPollInterval = 100 * time.Millisecond
+)
+
+// errLostOutputs asks for another submission.
+var errLostOutputs = errors.New("outputs are lost")
+
+// mayRemake reports whether another submission would repeat only what is lost or has failed.
+func (s *session) mayRemake(runs []sheaf.RunSummary) bool {
+	if !s.keepsRuns() || s.hasRemade {
+		return false
+	}
+	for i, job := range s.pipeline.Jobs {
+		if runs[i].Partitions.Succeeded > 0 && (!job.Reuse || s.Rerun || s.pipeline.Renewed[job.Name] != "") {
+			return false
+		}
+	}
+	return true
+}
+
+// checkLosses returns errLostOutputs if outputs are lost, and can be made again. writeErr is the outcome of writing -o.
+func (s *session) checkLosses(ctx context.Context, runs []sheaf.RunSummary, writeErr error) error {
+	hasFailed := slices.ContainsFunc(runs, func(run sheaf.RunSummary) bool { return run.Status == sheaf.RunFailed })
+	if writeErr == nil && !hasFailed || !s.mayRemake(runs) {
+		return nil
+	}
+	for poll := range lossPolls {
+		if poll > 0 && (writeErr == nil || wait.Sleep(ctx, lossPollInterval) != nil) {
+			break
+		}
+		now, _ := s.pipeline.Summaries(ctx) // the outcome of the runs is reported instead
+		if slices.ContainsFunc(now, func(run sheaf.RunSummary) bool { return run.Unreached > 0 }) {
+			return errLostOutputs
+		}
+	}
+	return nil
+}
+
+// remake submits the jobs again, and follows their runs.
+func (s *session) remake(ctx context.Context) error {
+	s.hasRemade = true
+	s.UI.Notef("stored outputs are corrupt or missing: their partitions run again")
+	s.pipeline.Missed.ForgetRuns()
+	if err := s.submit(ctx); err != nil {
+		return err
+	}
+	return s.follow(ctx)
+}
