@@ -29,7 +29,7 @@ var (
 	// stopReport is what the trap prints, and checkReport what a check prints or records.
 	stopReport  = lazy.Regexp(`sheaf-shell: line (\d+): the script stops here(?:, after ([\d ]+) from (.*))?\n?`)
 	checkReport = lazy.Regexp(`sheaf-shell: (\d+:\d+): (exit code \d+ in a (substitution|condition))\n?`)
-	shellsOwn   = lazy.Regexp(`(?m)^sheaf-shell: (-c: )?line \d+: .*\n?\z`)
+	shellsOwn   = lazy.Regexp(`(?m)^(sheaf-shell|bash): (-c: )?line \d+: .*\n?\z`)
 	unsetError  = lazy.Regexp(`(?m)^sheaf-shell: (?:line )?\d+: \$?(\w+): (?:unbound variable|parameter not set)$`)
 	closedPipe  = lazy.Regexp(`(?i)broken ?pipe|SIGPIPE|EPIPE`)
 	placeholder = lazy.Regexp(`"\$\{?(\w+)(?:\[@\])?\}?"|\$\{(\w+)\}`)

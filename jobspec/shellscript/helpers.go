@@ -64,9 +64,10 @@ var helpers = []helper{
 			`_sheaf_record $1 "exit code $cut in a condition"; exit $cut; }; `,
 		conditionHelper + posixEarly},
 	{failedHelper, failedDefinition, failedDefinition},
-	// A failure in a subshell, or after set +e, does not end the script.
-	{trapVariable, `_sheaf_trap='case ${BASH_SUBSHELL:-}$- in 0*e*) _sheaf_all="${PIPESTATUS[@]}" _sheaf_step=${BASH_COMMAND:0:200}; ` +
-		`echo "sheaf-shell: line $LINENO: the script stops here, after $_sheaf_all from ${_sheaf_step%%[[:cntrl:]]*}" >&2 || :; esac'; `, ""},
+	// A failure in a subshell, or after set +e, does not end the script. The redirections keep the trap out of the trace of set -x.
+	{trapVariable, `_sheaf_trap='{ case ${BASH_SUBSHELL:-}$- in 0*e*) _sheaf_all="${PIPESTATUS[@]}" _sheaf_step=${BASH_COMMAND:0:200}; ` +
+		`echo "sheaf-shell: line $LINENO: the script stops here, after $_sheaf_all from ${_sheaf_step%%[[:cntrl:]]*}" >&3; esac; ` +
+		`} 3>&2 2>/dev/null || :'; `, ""},
 }
 
 var (

@@ -30,6 +30,7 @@ func TestLaunchOnlyAddsTheLine(t *testing.T) {
 		"x=$(true; echo a)\ny=$(false)\necho b":                          2,
 		"echo a\n[ -e none ] && echo b":                                  2,
 		"printf partial >&2\nfalse\necho b":                              2,
+		"set -x\nfalse\necho b":                                          2,
 		"cat <(false)\nset +e\nfalse\necho $?":                           0,
 		"set +e\nfalse\nexit $?":                                         0,
 		"[ -e none ] || exit 3\necho b":                                  0,
@@ -59,6 +60,17 @@ func TestLaunchOnlyAddsTheLine(t *testing.T) {
 		if stdout != wantOut || code != wantCode || strings.TrimSpace(rest) != strings.TrimSpace(wantErr) || line != want {
 			t.Errorf("%q: got %q, %q, code %d and line %d; want %q, %q, %d and %d", script, stdout, rest, code, line, wantOut, wantErr,
 				wantCode, want)
+		}
+	}
+}
+
+// TestErrorOfBashInCommand: bash exits without the trap, so the last line got the blame.
+func TestErrorOfBashInCommand(t *testing.T) {
+	for script, want := range map[string]string{": ${none:?}\ncat /dev/null": "", "true\ncat none": " at line 2"} {
+		l := NewCommand(script, Place{NeedsSignals: true})
+		_, stderr, code := runShell(t, "bash", "-ec", l.Definitions()+l.Command())
+		if got := l.Explain("", code, stderr).Cause; got != want {
+			t.Errorf("%q: got %q after %q, want %q", script, got, stderr, want)
 		}
 	}
 }
