@@ -207,6 +207,9 @@ func TestNumbersArriveAsWritten(t *testing.T) {
 			"element([%s], 0)",
 			`{ a = %s }.a`, `{ a = [%s] }["a"][0]`, "true ? %s : 0", `[for x in [%s] : x][0]`, `coalesce(null, %s)`}).Draw(r, "way")
 		expression := strings.Replace(strings.ReplaceAll(form, "%%", "%"), "%s", number, 1)
+		if strings.HasPrefix(form, `"x`) && shellArgument.MatchString(expression) {
+			return // see TestExpansionsOfShell
+		}
 		if strings.HasPrefix(form, "format") {
 			expression = fmt.Sprintf(`format("%%s", %s)`, number)
 		}

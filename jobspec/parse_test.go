@@ -223,7 +223,7 @@ func TestExpansionsOfShell(t *testing.T) {
 		return err
 	}
 	for _, text := range []string{"${1}", "${10}", "${1:-a}", "${1%.txt}", "${#x}", "${x}", "${x:-y}", "${x##*/}", "${x%.*}", "${x:0:3}",
-		"${x^^}", "${x[@]}", "${@}", "${!x}", "${x/a/b}", "${x:-${y}}", "${item}", "${var}", "${?}"} {
+		"${x^^}", "${x[@]}", "${@}", "${!x}", "${x/a/b}", "${x:-${y}}", "${item}", "${var}", "${local}", "${var[0]}", "${?}"} {
 		for _, form := range []string{`"echo %s"`, "<<END\necho %s\necho more\nEND"} {
 			if err := eval(fmt.Sprintf(form, text)); err == nil || !strings.Contains(err.Error(), "$${") {
 				t.Errorf("%s in %s: got %v, want the advice to write $${", text, form, err)

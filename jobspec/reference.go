@@ -93,6 +93,11 @@ func (d *decoder) template(path string, e hclsyntax.Expression, t *templateBuild
 func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *templateBuilder) bool {
 	e = unwrapOperation(e)
 	ref, ok := e.(*hclsyntax.ScopeTraversalExpr)
+	if ok && isShellVariable(ref.Traversal) {
+		msg, hint := d.unknownName(d.sourceText(e.Range()))
+		d.report(e.Range(), sheaf.Invalid.New(msg).WithField(path).WithHint(hint))
+		return false
+	}
 	if !ok || !runtimeRoots[ref.Traversal.RootName()] {
 		return d.template(path, e, t)
 	}
@@ -136,6 +141,15 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 	t.flush()
 	t.out.WriteString("${" + name + "}")
 	return true
+}
+
+// isShellVariable reports whether a traversal selects no name of var or local, as in ${var} and ${var[0]}. Only a shell can read that.
+func isShellVariable(t hcl.Traversal) bool {
+	if root := t.RootName(); root != "var" && root != "local" {
+		return false
+	}
+	index, isIndex := t[len(t)-1].(hcl.TraverseIndex)
+	return len(t) == 1 || len(t) == 2 && isIndex && index.Key.Type() == cty.Number
 }
 
 // isNodeCondition reports whether the value at path may refer to properties of a node, and to nothing else.
