@@ -19,6 +19,7 @@ const (
 	pipeHint         = "SIGPIPE: a reader such as head left the pipeline early; if that is intended, begin the script with set +o pipefail;"
 	unsetHint        = "an unset variable ends the task; set it in env, or write $${%s:-}"
 
+	beforeStep = ", in "
 	// brokenPipe is the exit code of a command that was killed by SIGPIPE.
 	brokenPipe = 141
 	// maxShownStep keeps a message within a few lines.
@@ -105,7 +106,13 @@ func (l *Launch) describe(line int, step []part) (where string) {
 		return cmp.Or(l.place.Placeholders[m[1]+m[2]], use)
 	})
 	text = strings.Join(strings.Fields(strings.ReplaceAll(text, "\\\n", " ")), " ")
-	return where + ", in `" + sheaf.Shorten(text, maxShownStep) + "`"
+	return where + beforeStep + "`" + sheaf.Shorten(text, maxShownStep) + "`"
+}
+
+// CutStep splits a [Failure.Cause] into how the script has ended, and its step, which may be "".
+func CutStep(cause string) (ending, step string) {
+	ending, _, _ = strings.Cut(cause, beforeStep+"`")
+	return ending, strings.TrimPrefix(cause[len(ending):], beforeStep)
 }
 
 // steps calls visit for each pipeline, simple command and subshell, and looks into it if visit says so.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf/lazy"
 )
 
@@ -45,12 +46,13 @@ func (f failure) describe() string {
 
 // key is equal for failures that differ only in their item and in numbers, such as offsets.
 func (f failure) key() string {
-	message := f.message
+	ending, step := shellscript.CutStep(f.cause)
+	message := step + "\n" + f.message
 	if len(f.label) > 1 { // a single character is part of any message
 		message = strings.ReplaceAll(message, f.label, "")
 		message = strings.ReplaceAll(message, f.label[strings.LastIndexByte(f.label, '/')+1:], "")
 	}
-	return f.cause + "\n" + digits.ReplaceAllString(message, "")
+	return ending + "\n" + digits.ReplaceAllString(message, "")
 }
 
 // failureGroup has the failures with one cause.
@@ -73,6 +75,7 @@ func (s *failures) add(f failure) {
 	}
 	key := f.key()
 	if find(key) < 0 && len(s.groups) >= maxCauses {
+		f.cause, _ = shellscript.CutStep(f.cause)
 		key, f.message = f.cause, ""
 	}
 	i := find(key)
