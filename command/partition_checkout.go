@@ -18,7 +18,7 @@ func partitionCheckout(e *env) *cobra.Command {
 	var dir string
 	c := partitionCommand(e, "checkout JOB/PARTITION DIR", "Copy a partition to a directory, to debug it",
 		"Writes a partition's inputs, the job's files and a script, run.sh, with the partition's command and variables to a new or empty "+
-			"directory. Secrets are left out.",
+			"directory. Secrets are left out. If the job has inputs or variables, the token needs submit-jobs.",
 		func(ctx context.Context, client *api.Client, run string, index int) error {
 			archive, err := client.Checkout(ctx, run, index)
 			if err != nil {

@@ -73,12 +73,15 @@ func (a *API) checkoutPartition(w http.ResponseWriter, r *http.Request, in *stru
 	return nil
 }
 
-// mayCheckOut rejects partitions that cannot be checked out, and callers who may not read their inputs. A node reads inputs with its own
-// permissions, so the caller must be able to get them anyway: by submitting a job that copies them to its output.
+// mayCheckOut rejects partitions that cannot be checked out, and callers who may not read their inputs or variables. A node reads inputs
+// with its own permissions, so the caller must be able to get them anyway: by submitting a job that copies them to its output.
 func mayCheckOut(ctx context.Context, run *state.Run, n int) error {
 	job := run.Job
 	if x := accessFrom(ctx); (len(job.Inputs) > 0 || job.Task.Driver == "wasm") && !aclFrom(ctx).Allows(SubmitJobs, job.Namespace) {
 		return (&caller{acl: x.acl, anonymous: x.anonymous}).missingCapabilityError(SubmitJobs, job.Namespace)
+	}
+	if err := checkPrivate(ctx, job); err != nil {
+		return err
 	}
 	switch {
 	case run.IsReduce(n):

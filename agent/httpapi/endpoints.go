@@ -68,7 +68,7 @@ var endpoints = []endpoint{
 	jsonEndpoint("GET", "/v1/partition/{job}/{n}/inputs", ReadOutputs, scopeRun, "List the files that a partition reads",
 		0, (*API).partitionInputs),
 	rawEndpoint("GET", "/v1/partition/{job}/{n}/checkout", ReadOutputs, scopeRun,
-		"Download a partition's inputs, files and command as a tar archive; inputs also require submit-jobs",
+		"Download a partition's inputs, files and command as a tar archive; inputs and variables also require submit-jobs",
 		0, bytesResponse("application/x-tar"), (*API).checkoutPartition),
 	rawEndpoint("POST", "/v1/inputs/preview", PreviewFiles, scopeBody, "Show how a job's inputs would be split, as NDJSON",
 		maxJobBody, ndjsonResponse[api.PreviewLine](), (*API).preview).withRows("job", "split", "rows", "values"),

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -9,8 +10,8 @@ import (
 
 // unfinishedEqualRuns returns the runs whose work a new run of a job with reuse would repeat: they are neither paused nor behind other
 // runs, and have not ended. job is not filled in yet, since its values may depend on the time of a run.
-func (a *API) unfinishedEqualRuns(job *sheaf.Job) (ids []sheaf.RunID) {
-	if !job.Reuse {
+func (a *API) unfinishedEqualRuns(ctx context.Context, job *sheaf.Job) (ids []sheaf.RunID) {
+	if !job.Reuse || checkPrivate(ctx, job) != nil {
 		return nil
 	}
 	snap := a.Server.Snapshot()

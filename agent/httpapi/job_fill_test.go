@@ -64,7 +64,7 @@ func TestAdministratorFollowsFromToken(t *testing.T) {
 func TestSignedURLs(t *testing.T) {
 	const url = "https://files.invalid/a.csv?"
 	s := startWithRedNamespace(t)
-	const job = `{"name":"j","count":1,"task":{"name":"t","driver":"mock","env":{"URL":"` + url + `expires=1&sig=abc123"}}}`
+	const job = `{"name":"j","count":1,"task":{"name":"t","driver":"mock","config":{"stdout":"` + url + `expires=1&sig=abc123"}}}`
 	s.storedJob("signed", job, firstSecret)
 	reads := fmt.Sprintf(`namespace "default" { capabilities = [%q] }`, acl.ReadJobs)
 	submits := func(namespace string) string {

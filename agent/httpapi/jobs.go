@@ -157,7 +157,7 @@ func (a *API) plan(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	unfinished := a.unfinishedEqualRuns(job)
+	unfinished := a.unfinishedEqualRuns(ctx, job)
 	if job, err = a.fillNow(job); err != nil {
 		return nil, err
 	}
@@ -314,8 +314,8 @@ func (a *API) getRun(ctx context.Context, in *RunRead) (*Body[api.Run], error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.Run]{headers,
-		api.Run{RunStub: a.stub(ctx, r), Job: *r.Job, Image: r.Image, Warnings: r.Warnings(), Regions: a.Server.RunRegions(snap, r)}}, nil
+	return &Body[api.Run]{headers, api.Run{RunStub: a.stub(ctx, r), Job: *visibleJob(ctx, r.Job), Image: r.Image, Warnings: r.Warnings(),
+		Regions: a.Server.RunRegions(snap, r)}}, nil
 }
 
 func (a *API) summary(ctx context.Context, in *struct {

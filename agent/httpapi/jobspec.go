@@ -14,6 +14,6 @@ func (a *API) runJobspec(w http.ResponseWriter, r *http.Request, in *RunRead) er
 	}
 	headers.write(w)
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	_, _ = w.Write(jobspec.Write(run.Job)) // it fails only if the caller has gone
+	_, _ = w.Write(jobspec.Write(visibleJob(r.Context(), run.Job))) // it fails only if the caller has gone
 	return nil
 }

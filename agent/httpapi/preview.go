@@ -40,6 +40,11 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if parsed, err = a.fillNow(parsed); err != nil {
 		return err
 	}
+	if req.Diff {
+		if err := checkPrivate(r.Context(), parsed); err != nil {
+			return err
+		}
+	}
 	diffsRegions := req.Diff && a.Regions != nil && slices.ContainsFunc(parsed.Inputs, func(in sheaf.Input) bool { return in.Region != "" })
 	for _, in := range parsed.Inputs {
 		if !diffsRegions && in.Region != "" && (a.Regions == nil || in.Region != a.Regions.Name()) {

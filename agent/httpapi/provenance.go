@@ -41,6 +41,7 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return err
 	}
+	w, r = withQueryFilter(w, r) // the reply has the task's config
 	snap, run, headers, err := a.lookup(r.Context(), in.ReadParams, in.RunParams)
 	if err != nil {
 		return err

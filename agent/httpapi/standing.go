@@ -87,7 +87,7 @@ func (a *API) getStanding(ctx context.Context, in *struct {
 		detail = server.AllSlices
 	}
 	out := a.describeStanding(ctx, snap, x, detail)
-	out.Job = x.Job()
+	out.Job = visibleJob(ctx, x.Job())
 	for _, follower := range snap.Followers(namespace, x.Name) {
 		out.Followers = append(out.Followers, follower.Name)
 	}
