@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -76,7 +77,7 @@ func clusterStatus(e *env) *cobra.Command {
 			if err := e.ui.Table(table); err != nil {
 				return err
 			}
-			if report, err := client.Copies(ctx); err == nil && report.IsActive { // the members are worth showing without it
+			if report, err := client.Copies(ctx); err == nil { // the members are worth showing without it
 				printCopies(e.ui, report)
 			}
 			if len(cluster.Tokens) == 0 {
@@ -102,15 +103,16 @@ func printCopiesOnly(ctx context.Context, ui *output.UI, client *api.Client) err
 		return err
 	}
 	ui.Println("this cluster is not from `agent cluster init`: `agent server members` and `agent node list` show its machines")
-	if report.IsActive {
-		printCopies(ui, report)
-	}
+	printCopies(ui, report)
 	return nil
 }
 
 func printCopies(ui *output.UI, r sheaf.CopyReport) {
+	printLosses(ui, r.Lost)
 	if len(r.Reasons) == 0 {
-		ui.Printf("\ncopies: 2 of every result and upload\n")
+		if r.IsActive && r.Lost.Runs+r.Lost.Uploads == 0 {
+			ui.Printf("\ncopies: 2 of every result and upload\n")
+		}
 		return
 	}
 	ui.Printf("\n%s and %s have only one copy", phrase.Count(r.Runs, "run"), phrase.Count(r.Uploads, "upload"))
@@ -120,6 +122,32 @@ func printCopies(ui *output.UI, r sheaf.CopyReport) {
 	ui.Println()
 	for _, reason := range r.Reasons {
 		ui.Println("copies: " + output.SingleCopies(reason))
+	}
+}
+
+func printLosses(ui *output.UI, lost sheaf.Losses) {
+	if lost.Runs > 0 {
+		var names []string
+		for _, r := range lost.Named {
+			if r.Namespace == sheaf.DefaultNamespace {
+				names = append(names, string(r.ID))
+			} else {
+				names = append(names, fmt.Sprintf("%s (namespace %s)", r.ID, r.Namespace))
+			}
+		}
+		line := phrase.Count(lost.Runs, "run")
+		if len(names) > 0 {
+			if more := lost.Runs - len(names); more > 0 {
+				names = append(names, fmt.Sprintf("%d more", more))
+			}
+			line += ": " + strings.Join(names, ", ")
+		}
+		ui.Printf("\ncopies: none for %s\n", line)
+		ui.Println("  start the clients that are down, or make the outputs again: agent job retry -lost RUN")
+	}
+	if lost.Uploads > 0 {
+		ui.Printf("\ncopies: none for %s\n", phrase.Count(lost.Uploads, "upload"))
+		ui.Println("  start the clients that are down, or submit the jobs again")
 	}
 }
 

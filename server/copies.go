@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Copies reports what has only one copy. Only the leader knows why.
+// Copies reports what has fewer than two copies. Only the leader knows why.
 func (s *Server) Copies() (sheaf.CopyReport, error) {
 	t, err := s.currentTerm()
 	if err != nil {
@@ -22,6 +22,7 @@ func (s *Server) Copies() (sheaf.CopyReport, error) {
 
 func reportCopies(t *leader.Term) (report sheaf.CopyReport) {
 	t.Copier.Read(func(core *copier.Core, snap *state.Snapshot, nowMs int64) { report = core.Report(snap, nowMs) })
+	report.Lost = copier.FindLosses(t.Snapshot())
 	return report
 }
 
@@ -32,6 +33,9 @@ func (s *Server) RunCopies(snap *state.Snapshot, r *state.Run) *sheaf.SingleCopi
 		return nil
 	}
 	count, example := copier.CountSingle(snap, r)
+	if count == 0 && r.IsExpired() {
+		return nil
+	}
 	single := &sheaf.SingleCopies{Outputs: count}
 	if count > 0 {
 		t.Copier.Read(func(core *copier.Core, _ *state.Snapshot, nowMs int64) {
@@ -58,6 +62,8 @@ func copyWaits(t *leader.Term, r *state.Run) (waits []string) {
 }
 
 var (
+	metricLost = prometheus.NewDesc("sheaf_results_lost",
+		"Finished runs, and uploads, with files of which no client that is up has a copy; on the leader.", []string{"kind"}, nil)
 	metricSingle = prometheus.NewDesc("sheaf_outputs_single_copy",
 		"Outputs of finished runs, and packs of uploads, that are on only one client; on the leader.", []string{"reason"}, nil)
 	metricSingleAge = prometheus.NewDesc("sheaf_outputs_single_copy_oldest_seconds",
@@ -76,6 +82,8 @@ func newCopiedCounter() *prometheus.CounterVec {
 
 func collectCopies(t *leader.Term, out chan<- prometheus.Metric) {
 	report := reportCopies(t)
+	out <- prometheus.MustNewConstMetric(metricLost, prometheus.GaugeValue, float64(report.Lost.Runs), "run")
+	out <- prometheus.MustNewConstMetric(metricLost, prometheus.GaugeValue, float64(report.Lost.Uploads), "upload")
 	counts := map[string]int{sheaf.CopyPending: 0}
 	for _, x := range report.Reasons {
 		counts[x.Code] = x.Outputs

@@ -10,7 +10,11 @@ import (
 
 // UnavailableOutputs returns how many committed outputs of a run are lost or on nodes that are down, in any region. The merged
 // manifest counts as one if nothing else is missing. Only the leader knows about nodes of other regions that are down.
+// A result that has expired has none.
 func (s *Server) UnavailableOutputs(snap *state.Snapshot, r *state.Run) int {
+	if r.IsExpired() {
+		return 0
+	}
 	var count int
 	if t := s.term.Load(); t != nil {
 		count = t.Regions.UnavailableOutputs(snap, r)

@@ -50,7 +50,7 @@ func (c collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{metricLeader, metricIndex, metricLevel, metricNodes, metricRuns, metricAvoided,
 		metricDeadEvaluations, metricPoolDesired, metricPoolNodes, metricQuotaLimit, metricQuotaGuarantee, metricQuotaUsed,
 		metricResults, metricTolerance, metricVoters, metricContact, metricDrivers, metricNotifications, metricDropped, metricSingle,
-		metricSingleAge} {
+		metricSingleAge, metricLost} {
 		out <- d
 	}
 }

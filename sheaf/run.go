@@ -41,6 +41,7 @@ type RunStub struct {
 	Ended      *time.Time      `json:"ended,omitempty"`     // when it reached a final status
 	Stuck      string          `json:"stuck,omitempty"`     // why nothing of it runs; only in summaries, and lists with active runs first
 	Unreached  int             `json:"unreached,omitempty"` // of a finished run: outputs that are lost or on nodes that are down
+	Expired    bool            `json:"expired,omitempty"`   // its result is past retention; it stays because later runs reuse its outputs
 
 	Submitter string       `json:"submitter,omitempty"` // name of the caller's token or certificate
 	Totals    *UsageTotals `json:"totals,omitempty"`    // of all attempts; absent if the run was submitted below level 8
@@ -140,13 +141,28 @@ const (
 // SingleCopies counts outputs that the loss of one client would destroy. The manifest of a result counts as one.
 type SingleCopies struct {
 	Outputs int    `json:"outputs"`          // 0 if everything is on two clients
-	Code    string `json:"code,omitempty"`   // pending, waived, down, full, unreachable, unreadable, outdated or no_client
+	Code    string `json:"code,omitempty"`   // pending, waived, down, full, unreachable, unreadable or no_client
 	Reason  string `json:"reason,omitempty"` // the same in words
 }
 
-// CopyReport says what has only one copy in a region. It leaves out jobs with copies = 1, and runs that are still working.
+// RunName identifies a run.
+type RunName struct {
+	ID        RunID  `json:"id"`        // of the run
+	Namespace string `json:"namespace"` // of its job
+}
+
+// Losses counts what has no copy on a client that is up. Results that have expired do not count.
+type Losses struct {
+	Runs    int       `json:"runs"`            // finished runs with such outputs
+	Uploads int       `json:"uploads"`         // uploads with such files
+	Named   []RunName `json:"named,omitempty"` // the newest 10 of those runs that the caller may read
+}
+
+// CopyReport says what has fewer than two copies in a region. It leaves out runs that are still working. Jobs with copies = 1 count only
+// when that copy is lost.
 type CopyReport struct {
-	Runs       int            `json:"runs"`              // with such outputs
+	Lost       Losses         `json:"lost"`              // what has no copy
+	Runs       int            `json:"runs"`              // with outputs that have only one copy
 	Uploads    int            `json:"uploads"`           // likewise
 	Reasons    []SingleCopies `json:"reasons,omitempty"` // one for each code, the most outputs first
 	Oldest     Duration       `json:"oldest,omitempty"`  // how long the leader has known of the first of them

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -11,11 +12,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+const maxNamedLosses = 10
+
 func (a *API) copies(ctx context.Context, _ *struct{}) (*Body[sheaf.CopyReport], error) {
 	if err := a.verifyRead(ctx, false); err != nil {
 		return nil, err
 	}
 	report, err := a.Server.Copies()
+	named := slices.DeleteFunc(report.Lost.Named, func(r sheaf.RunName) bool { return !aclFrom(ctx).Allows(ReadJobs, r.Namespace) })
+	report.Lost.Named = named[:min(len(named), maxNamedLosses)]
 	return &Body[sheaf.CopyReport]{Body: report}, err
 }
 

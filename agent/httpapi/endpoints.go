@@ -121,7 +121,7 @@ var endpoints = []endpoint{
 		0, (*API).revokeClusterToken),
 	jsonEndpoint("DELETE", "/v1/cluster/member/{member}", Operate, scopeGlobal, "Remove a machine, and end its sessions",
 		0, (*API).removeMember),
-	jsonEndpoint("GET", "/v1/copies", ReadNodes, scopeGlobal, "Report what has only one copy", 0, (*API).copies),
+	jsonEndpoint("GET", "/v1/copies", ReadNodes, scopeGlobal, "Report what has fewer than two copies", 0, (*API).copies),
 	jsonEndpoint("GET", "/v1/pools", ReadNodes, scopeGlobal, "List pools with their demand", 0, (*API).listPools),
 	jsonEndpoint("GET", "/v1/pool/{pool}", ReadNodes, scopeGlobal, "Get a pool with its demand", 0, (*API).getPool),
 	// A pool's scripts run with the credentials of its launcher, and get its join tokens.

@@ -66,6 +66,16 @@ groups:
           description: "`agent job explain RUN` says what a run waits for: nodes, drivers, memory or inputs."
           runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafworkstuck
 
+      - alert: SheafResultLost
+        expr: max by (cluster) (sheaf_results_lost{kind="run"}) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} results have no copy on a client that is up"
+          description: "`agent cluster status` names their runs. Start the clients that are down, or retry or delete the runs."
+          runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafresultlost
+
       - alert: SheafSingleCopy
         expr: max by (cluster) (sheaf_outputs_single_copy_oldest_seconds) > 900
         labels:

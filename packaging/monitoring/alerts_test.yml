@@ -230,6 +230,27 @@ tests:
         eval_time: 60m
         exp_alerts: []
 
+  - name: results have no copy until their runs are retried
+    interval: 1m
+    input_series:
+      - series: sheaf_results_lost{instance="a",kind="run"}
+        values: 2x30 0x10
+    alert_rule_test:
+      - alertname: SheafResultLost
+        eval_time: 14m
+        exp_alerts: []
+      - alertname: SheafResultLost
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: 2 results have no copy on a client that is up
+              description: "`agent cluster status` names their runs. Start the clients that are down, or retry or delete the runs."
+              runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafresultlost
+      - alertname: SheafResultLost
+        eval_time: 35m
+        exp_alerts: []
+
   - name: results keep one copy until a client returns
     interval: 1m
     input_series:

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -47,6 +48,9 @@ func (s *Snapshot) OutputLoss(r *Run, i int) *sheaf.Error {
 	default:
 		m, ok := s.Origin(r, i)
 		if !ok && r.Partitions.Row(i).State == sheaf.PartitionReused {
+			if r.IsExpired() {
+				return r.ExpiredError()
+			}
 			return r.LossError(sheaf.NotFound, subject+" is lost: the run that made it no longer has it")
 		}
 		if !ok {
@@ -83,6 +87,11 @@ func (s *Snapshot) ManifestLoss(r *Run) *sheaf.Error {
 		return r.LossError(sheaf.Unavailable, fmt.Sprintf("the result's manifest is unavailable: node %s is down", n.Name))
 	}
 	return nil
+}
+
+// IsExpired reports whether retention has released the run's result: its manifest, or the outputs that it reused.
+func (r *Run) IsExpired() bool {
+	return r.Result.Expired || r.Status.Terminal() && slices.Contains(r.Reuse.Producers, "") && r.Counts().Reused > 0
 }
 
 // ExpiredError returns the error for a reader of a result that has expired.

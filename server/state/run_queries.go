@@ -252,7 +252,7 @@ func (r *Run) Stub() sheaf.RunStub {
 		ID: r.ID, Name: r.Job.Name, Namespace: r.Job.Namespace, Priority: r.Priority(), Held: r.Paused(),
 		Status: r.Status, Generation: int(r.Generation), Partitions: r.Counts(), Error: r.Error,
 		Submitted: msTime(r.SubmittedMs), Started: optionalTime(r.StartedMs), Ended: optionalTime(r.EndedMs),
-		Submitter: r.Submitter, Totals: r.wholeTotals(), Params: r.Job.Params(),
+		Submitter: r.Submitter, Totals: r.wholeTotals(), Params: r.Job.Params(), Expired: r.IsExpired(),
 	}
 	if r.Share != nil { // the partitions of other regions are cancelled here
 		stub.Home = r.Share.Home

@@ -7,7 +7,7 @@ export interface Counts extends Record<PartitionState, number> { total: number }
 
 export interface RunStub {
   id: string; name: string; namespace: string; priority: number; held?: boolean; status: RunStatus; generation: number;
-  partitions: Counts; error?: string; submitted: string; started?: string; ended?: string; stuck?: string;
+  partitions: Counts; error?: string; submitted: string; started?: string; ended?: string; stuck?: string; expired?: boolean;
   submitter?: string; totals?: UsageTotals; params?: Record<string, string>;
   /** Added by the page, from the job's meta. */
   typed?: Typed;
@@ -123,4 +123,5 @@ export type View = (place: ViewContext) => void | Promise<void>;
 
 export interface SingleCopies { outputs: number; code?: string; reason?: string }
 
-export interface CopyReport { runs: number; uploads: number; reasons?: SingleCopies[]; repair_rate: number; active: boolean }
+export interface Losses { runs: number; uploads: number; named?: { id: string; namespace: string }[] }
+export interface CopyReport { lost?: Losses; runs: number; uploads: number; reasons?: SingleCopies[]; repair_rate: number; active: boolean }

@@ -13,10 +13,13 @@ import (
 // StartFormat is the layout for the start times of standing jobs.
 const StartFormat = "Mon 2006-01-02 15:04 MST"
 
-// RunStatus returns a run's status, marked if the run is held, or if some of its outputs cannot be read.
+// RunStatus returns a run's status, marked if the run is held or has expired, or if some of its outputs cannot be read.
 func RunStatus(s sheaf.RunStub) string {
 	if s.Held && !s.Status.Terminal() {
 		return string(s.Status) + " (held)"
+	}
+	if s.Expired {
+		return string(s.Status) + " (expired)"
 	}
 	if s.Unreached > 0 && s.Status.Terminal() {
 		return string(s.Status) + " (outputs lost)"

@@ -67,6 +67,9 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 	}
 	printEach(w, "warning:", s.Warnings...)
 	printRemedies(ui, w, s.Remedies...)
+	if s.Expired {
+		fmt.Fprintln(w, "the result has expired; the run stays only because later runs reuse its outputs")
+	}
 	if s.Unreached > 0 {
 		fmt.Fprintf(w, "warning: the result is incomplete: %s lost or on nodes that are down\n", phrase.Count(s.Unreached, "output"))
 		printRemedies(ui, w, sheaf.Remedy{Kind: sheaf.RemedyRetryLost, Run: cmp.Or(runArgs, string(s.ID))})

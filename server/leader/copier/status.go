@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/network/delivery"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -101,6 +102,32 @@ func (c *Core) WaitReason(snap *state.Snapshot, r *state.Run, nowMs int64) strin
 		reason += fmt.Sprintf(", at %s/s", sheaf.Size(rate).Rounded())
 	}
 	return reason
+}
+
+// FindLosses returns the finished runs and the uploads that have no copy, and names all of those runs, the newest first. It reads every
+// run, so it is no method of the [Core], whose lock it would hold.
+func FindLosses(snap *state.Snapshot) (losses sheaf.Losses) {
+	var runs []*state.Run
+	for r := range snap.Runs() {
+		isKept := r.Status.Terminal() && !r.IsPack() && !r.IsExpired() && delivery.Bucket(r.Job) == nil
+		if isKept && (snap.CountUnreachable(r) > 0 || snap.ManifestLoss(r) != nil) {
+			runs = append(runs, r)
+		}
+	}
+	slices.SortStableFunc(runs, func(a, b *state.Run) int { return cmp.Compare(b.EndedMs, a.EndedMs) })
+	for _, r := range runs {
+		losses.Named = append(losses.Named, sheaf.RunName{ID: r.ID, Namespace: r.Job.Namespace})
+	}
+	losses.Runs = len(runs)
+	for u := range snap.Uploads() {
+		for i := range u.Len() {
+			if _, n := snap.Pack(u.Namespace(), u.Pack(i)); n == nil || n.Status == sheaf.NodeDown {
+				losses.Uploads++
+				break
+			}
+		}
+	}
+	return losses
 }
 
 // Report describes the finished runs and the uploads that have only one copy.

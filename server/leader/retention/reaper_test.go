@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -171,6 +172,11 @@ func TestRetentionWithReuse(t *testing.T) {
 			var got []sheaf.RunID
 			for r := range snap.Runs() {
 				got = append(got, r.ID)
+				for p := range files {
+					if _, ok := snap.Origin(r, p); !ok && !strings.Contains(snap.OutputLoss(r, p).Msg, "has expired") {
+						t.Fatalf("partition %d of %s: got %q, want that it has expired", p, r.ID, snap.OutputLoss(r, p).Msg)
+					}
+				}
 			}
 			if slices.Sort(got); !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
 				t.Fatalf("got the runs %v, want %v", got, slices.Sorted(maps.Keys(want)))

@@ -82,11 +82,18 @@ export function view({ root, query, signal }) {
 
 /** @param {import('../types').CopyReport} r */
 function copyReport(r) {
+  const lost = r.lost && r.lost.runs + r.lost.uploads > 0 && losses(r.lost);
   if (!r.reasons?.length) {
-    return h('p', { class: 'quiet' }, r.active ? 'Every result and upload is on two clients.' : 'Results have one copy. A second needs two clients of this release.');
+    return lost || h('p', { class: 'quiet' }, r.active ? 'Every result and upload is on two clients.' : 'Results have one copy. A second needs two clients of this release.');
   }
-  return [h('p', {}, `${pluralize(r.runs, 'run')} and ${pluralize(r.uploads, 'upload')} have only one copy.`, r.repair_rate > 0 && ` Copying at ${size(r.repair_rate)}/s.`),
+  return [lost, h('p', {}, `${pluralize(r.runs, 'run')} and ${pluralize(r.uploads, 'upload')} have only one copy.`, r.repair_rate > 0 && ` Copying at ${size(r.repair_rate)}/s.`),
     h('ul', {}, r.reasons.map((c) => h('li', { 'data-key': c.code }, singleCopies(c))))];
+}
+
+/** @param {import('../types').Losses} lost */
+function losses({ runs, uploads, named = [] }) {
+  return h('p', {}, badge('down', 'lost'), ` ${pluralize(runs, 'run')} and ${pluralize(uploads, 'upload')} have no copy on a client that is up`,
+    named.map((run, i) => [i ? ', ' : ': ', runLink(run), namespaceTag(run)]), named.length > 0 && runs > named.length && `, ${number(runs - named.length)} more`, '.');
 }
 
 /** @param {import('../types').Server} s */

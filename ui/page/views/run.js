@@ -147,7 +147,7 @@ function runFacts(run, result) {
     ['Input', run.bytes && size(run.bytes)],
     ['Started by', run.started_by && [standingLink(run), ', ' + causes[run.started_by.cause]]],
     ['Read the result of', run.reads && [...new Set(run.reads)].map((id, i) => [i > 0 && ', ', runLink({ id, namespace: run.namespace })])],
-    ['Result', result],
+    ['Result', run.expired ? 'expired' : result],
     ['Reduce', run.reduce && partitionsLink(run, badge(run.reduce.state), { partition: String(run.reduce.index) })],
     ['Unreachable', run.unreached && pluralize(run.unreached, 'output')],
     ['Copies', run.copies && (run.copies.outputs ? singleCopies(run.copies) : !run.unreached && run.partitions.succeeded + run.partitions.reused > 0 && '2')],
