@@ -35,6 +35,8 @@ type position struct {
 	inSubstitution bool
 	inCondition    bool
 	inFunction     bool
+	// end is return or exit in a function or subshell whose status is read. The shell turns off -e there, so failed steps need that.
+	end string
 }
 
 // condition returns the position of a condition within the statement.
@@ -54,6 +56,7 @@ type checker struct {
 	text      string
 	functions map[string]*syntax.Stmt
 	calls     map[string]statusUse // the most that any caller does with the status of a function
+	areRead   map[string]bool      // the functions that run without -e because of a check
 	printsOwn bool                 // the script may pass the text of its functions to a shell without the helpers
 
 	inserts    map[uint]string // by offset
@@ -64,17 +67,17 @@ type checker struct {
 // check returns a checker that has visited a script.
 func check(text string, file *syntax.File) *checker {
 	c := &checker{text: text, functions: map[string]*syntax.Stmt{}, calls: map[string]statusUse{},
-		printsOwn: printsFunctions.MatchString(text)}
+		areRead: map[string]bool{}, printsOwn: printsFunctions.MatchString(text)}
 	for n := range syntax.Preorder(file) {
 		if f, ok := n.(*syntax.FuncDecl); ok && f.Name != nil {
 			c.functions[f.Name.Value] = f.Body
 		}
 	}
 	for range maxCallDepth { // a function is declared before its callers show how it is used
-		before := maps.Clone(c.calls)
+		before, readBefore := maps.Clone(c.calls), len(c.areRead)
 		c.inserts, c.isLenient, c.hasIgnored = map[uint]string{}, false, false
 		c.list(file.Stmts, position{})
-		if maps.Equal(before, c.calls) {
+		if maps.Equal(before, c.calls) && readBefore == len(c.areRead) {
 			break
 		}
 	}
@@ -130,7 +133,11 @@ func (c *checker) stmt(s *syntax.Stmt, at position) {
 		c.stmt(x.Y, at)
 	case *syntax.FuncDecl:
 		if x.Name != nil {
-			c.stmt(x.Body, position{use: c.calls[x.Name.Value], inFunction: true})
+			body := position{use: c.calls[x.Name.Value], inFunction: true}
+			if c.areRead[x.Name.Value] {
+				body.end = "return"
+			}
+			c.stmt(x.Body, body)
 		}
 	case *syntax.TimeClause:
 		if x.Stmt != nil {
@@ -147,24 +154,26 @@ func (c *checker) stmt(s *syntax.Stmt, at position) {
 func (c *checker) step(s *syntax.Stmt, at position) {
 	parts := pipelineParts(s)
 	last := parts[len(parts)-1]
-	for _, p := range parts[:len(parts)-1] {
-		c.command(p.Stmt, at.inner())
-	}
-	c.command(last.Stmt, at)
+	hasErrexit := !c.isLenient && !s.Background
+	isExcused := at.use == read && hasErrexit
+	needsEnd := at.end != "" && at.use == unused && hasErrexit && !at.inCondition && !at.inSubstitution
+	c.visitParts(parts, at, isExcused || at.end != "" && !at.inCondition)
 	isPlain := !slices.ContainsFunc(parts, c.isCompound)
 	isChecked := at.inSubstitution && !at.inCondition && !c.isLenient && !s.Background && isPlain &&
 		(at.use == unused || at.use == assigned && slices.ContainsFunc(parts, part.mayFindNothing))
 	if isChecked {
-		c.allowFailures(parts)
+		c.allowFailures(parts, at.use == unused)
+	} else if at.use >= tested && last.isGrep() && !at.readsParts {
+		c.allowFailures(parts[:len(parts)-1], last.isQuiet())
 	}
 	mayProbe := len(parts) > 1 && !at.readsParts && !(at.inFunction && c.printsOwn)
 	switch {
 	case !mayProbe:
 	case at.inSubstitution && (isChecked || at.use == assigned && isPlain || at.use >= read):
-		c.allowEarlyReaders(parts)
+		c.allowEarlyReaders(parts, at.use >= read && last.isGrep())
 	case at.use < read, at.inFunction && !at.inCondition && !isPlain: // -e must still hold for its other callers
 	case len(parts) == 2 && last.isGrep():
-		c.allowEarlyReaders(parts)
+		c.allowEarlyReaders(parts, true)
 	case at.use == branch || last.isGrep():
 		c.checkCondition(parts)
 	}
@@ -172,29 +181,55 @@ func (c *checker) step(s *syntax.Stmt, at position) {
 		c.hasIgnored = c.hasIgnored || at.use == unused
 		c.wrap(parts[0], last, fmt.Sprintf(" || %s %s %t", failedHelper, parts[0].location(), !last.redirectsStdout()))
 	}
-	if at.use == read && !s.Background { // unlike any simple command, this keeps PIPESTATUS
+	if needsEnd {
+		c.wrap(parts[0], last, " || "+at.end)
+	}
+	if isExcused { // unlike any simple command, this keeps PIPESTATUS
 		c.inserts[last.end()] += " && case _ in esac"
 	}
 }
 
-// allowFailures excuses the commands in a substitution whose status is no failure.
-func (c *checker) allowFailures(parts []part) {
+// visitParts visits the commands of a step. lacksErrexit says that a check turns off -e for them.
+func (c *checker) visitParts(parts []part, at position, lacksErrexit bool) {
+	for i, p := range parts {
+		inside := at
+		if i < len(parts)-1 {
+			inside = at.inner()
+		}
+		if _, isSubshell := p.Cmd.(*syntax.Subshell); lacksErrexit && (isSubshell || len(parts) > 1) {
+			inside.end = "exit"
+		}
+		if name := commandName(p.Stmt); lacksErrexit && c.functions[name] != nil {
+			c.areRead[name] = true
+		}
+		c.command(p.Stmt, inside)
+	}
+}
+
+// allowFailures excuses the commands whose exit code 1 is an answer. With byStderr, it also excuses those whose errors are redirected.
+func (c *checker) allowFailures(parts []part, byStderr bool) {
+	const unlessOne = " || { _sheaf_status=$?; [ $_sheaf_status = 1 ] || (exit $_sheaf_status); }"
 	for _, p := range parts {
 		switch {
-		case p.pipesErrors || slices.ContainsFunc(p.Redirs, takesErrors):
+		case c.isCompound(p):
+		case byStderr && (p.pipesErrors || slices.ContainsFunc(p.Redirs, takesErrors)):
 			c.wrap(p, p, " || :")
-		case p.mayFindNothing():
-			c.wrap(p, p, " || { _sheaf_status=$?; [ $_sheaf_status = 1 ] || (exit $_sheaf_status); }")
+		case !p.mayFindNothing():
+		case len(p.Redirs) > 0 && !p.Cmd.End().After(p.Redirs[0].Pos()): // a redirection that fails gives 1 too
+			bare := part{Stmt: &syntax.Stmt{Position: p.Position, Cmd: p.Cmd}}
+			c.wrap(bare, bare, unlessOne)
+		default:
+			c.wrap(p, p, unlessOne)
 		}
 	}
 }
 
-// allowEarlyReaders lets each writer fail if the rest of the pipeline has left early.
-func (c *checker) allowEarlyReaders(parts []part) {
+// allowEarlyReaders lets each writer fail if the rest of the pipeline has left early. isMatch says that only a grep's answer matters.
+func (c *checker) allowEarlyReaders(parts []part, isMatch bool) {
 	last := parts[len(parts)-1]
 	for i := len(parts) - 1; i > 0; i-- {
 		c.wrap(parts[i], last, "; "+moreHelper)
-		c.wrap(parts[i-1], last, " || "+earlyHelper)
+		c.wrap(parts[i-1], last, fmt.Sprintf(" || %s %t", earlyHelper, isMatch))
 	}
 }
 

@@ -10,9 +10,10 @@ import (
 // The shell functions that the checks call, and the variable with the trap that reports where a script stops.
 const (
 	// moreHelper follows a reader. It turns a success into 215 if the writer has more output. Hardly a program has that exit code: it is
-	// minus an unused errno. A writer that neither writes nor exits for two seconds counts as having more, so that `tail -f` hangs nothing.
+	// minus an unused errno. It gives 214 if the writer neither writes nor exits for two seconds, so that `tail -f` hangs nothing.
 	moreHelper = "_sheaf_more"
-	// earlyHelper follows a pipeline of two parts. It succeeds if the reader has left early.
+	// earlyHelper follows a pipeline of two parts. It succeeds if the reader has left early. After 214, the writer's failure counts
+	// unless it is that of a closed pipe, or the argument is true.
 	earlyHelper = "_sheaf_early"
 	// conditionHelper follows the pipeline of a condition. Its arguments are its location, and whether it ends in grep.
 	conditionHelper = "_sheaf_condition"
@@ -52,14 +53,15 @@ const posixEarly = `() { set -- $?; [ $1 = 215 ] || return $1; }; `
 
 var helpers = []helper{
 	{moreHelper,
-		`_sheaf_more() { local s=$? b; [ $s = 0 ] || return $((s == 215 ? 216 : s)); ` +
-			`read -r -d '' -n 1 -t 2 b || [ $? -gt 128 ] || return 0; return 215; }; `,
+		`_sheaf_more() { local s=$? b; [ $s = 0 ] || return $((s == 214 || s == 215 ? 216 : s)); ` +
+			`read -r -d '' -n 1 -t 2 b || return $(($? > 128 ? 214 : 0)); return 215; }; `,
 		`_sheaf_more() { set -- $?; [ $1 = 0 ] || return $(($1 == 215 ? 216 : $1)); ` +
 			`[ $({ timeout 2 dd bs=1 count=1; case $? in (124|143) echo; esac; } 2>/dev/null | wc -c) = 0 ] || return 215; }; `},
-	{earlyHelper, `_sheaf_early() { set -- $? "${PIPESTATUS[@]}"; [ $3 = 215 ] || return $1; }; `, earlyHelper + posixEarly},
+	{earlyHelper, `_sheaf_early() { set -- $? "${PIPESTATUS[@]}" $1; case $3/$2/$4 in (215/*|214/141/*|214/*/true) ;; ` +
+		`(214/*) [[ ! -o pipefail ]] || return $2;; (*) return $1;; esac; }; `, earlyHelper + posixEarly},
 	{conditionHelper,
 		`_sheaf_condition() { local all=("${PIPESTATUS[@]}") s last worst cut=0; last=${all[0]} worst=${all[0]}; for s in "${all[@]:1}"; do ` +
-			`case $s in 215) [ $last = 0 ] || cut=$last; last=0;; 0) last=0;; *) last=$s worst=$s;; esac; done; ` +
+			`[ $s != 214 ] || s=215; case $s in 215) [ $last = 0 ] || cut=$last; last=0;; 0) last=0;; *) last=$s worst=$s;; esac; done; ` +
 			`[[ -o pipefail && $s$2 != 215true && $last = 0 ]] || return $last; [ $cut != 0 ] || return $worst; ` +
 			`_sheaf_record $1 "exit code $cut in a condition"; exit $cut; }; `,
 		conditionHelper + posixEarly},
@@ -71,7 +73,7 @@ var helpers = []helper{
 }
 
 var (
-	exportsFunctions = lazy.Regexp(`\b(export\s+-\w*f|(declare|typeset)\s+-\w*(fx|xf)|set\s+-\w*a|allexport)`)
+	exportsFunctions = lazy.Regexp(`\b((export|declare|typeset)(\s+-\w+)*\s+-\w*f|set\s+-\w*a|allexport)`)
 	printsFunctions  = lazy.Regexp(`\b(declare|typeset)\s+-p?fp?\b`)
 )
 

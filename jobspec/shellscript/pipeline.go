@@ -54,6 +54,15 @@ func (p part) location() string { return fmt.Sprintf("%d:%d", p.start().Line(), 
 
 func (p part) isGrep() bool { return strings.HasSuffix(commandName(p.Stmt), "grep") }
 
+// isQuiet reports whether a grep has -q, so that it only asks whether there is a match.
+func (p part) isQuiet() bool {
+	call, ok := p.Cmd.(*syntax.CallExpr)
+	return ok && slices.ContainsFunc(call.Args, func(w *syntax.Word) bool {
+		flags, isFlag := strings.CutPrefix(w.Lit(), "-")
+		return flags == "-quiet" || isFlag && !strings.HasPrefix(flags, "-") && strings.Contains(flags, "q")
+	})
+}
+
 // mayFindNothing reports whether the exit code 1 is an answer of the command.
 func (p part) mayFindNothing() bool {
 	name := path.Base(commandName(p.Stmt))
