@@ -127,7 +127,7 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^run (-(with|ignore) more data/|-resume -dry-run )`,
 	`^run -no-trace `, // the default in place, without -resume
 	// -dry-run is added to a real command, so it accepts the flags that say how tasks would run.
-	`^run -(checkpoint|cores|gpus|ignore|j|max-memory|memory|retries|stop-after|tag|timeout|tolerate|ui|with) .*-dry-run `,
+	`^run -(checkpoint|cores|gpus|ignore|j|keep-failed|max-memory|memory|retries|stop-after|tag|timeout|tolerate|ui|with) .*-dry-run `,
 	// -q only silences hints here.
 	`-q .*-json |^(job run|standing start) -q .*(-detach|-hold)|^job results -q -(o|failed) |^(job init|gossip keygen) -q`,
 	// -stale permits stale reads, and these commands need no read.

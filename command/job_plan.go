@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/job/plan"
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/term/exit"
@@ -16,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const jobPlanHelp = `Shows what agent job run would do with the same file and flags, and starts no task.
+const jobPlanHelp = `Shows what agent job run would do with the same file, target and flags of the job, and starts no task.
 For one job, it shows the number of partitions, how many are reused, their sizes, the first of them, and everything that would delay it.
 For a job over several regions, it shows what each of them would run, and why one would get nothing.
 For a file with several jobs, it draws their graph and shows how much of each would run.
@@ -25,7 +26,6 @@ If no agent responds, the plan is that of -on local.`
 func jobPlan(e *env) *cobra.Command {
 	j := &jobRunCommand{Runner: newRunner(e), env: e}
 	c := newCommand("plan FILE", "Show what a job would run", jobPlanHelp, j.plan)
-	c.Args = nil
 	j.bindSelection(c)
 	f := c.Flags()
 	f.BoolVar(&j.Rerun, "rerun", false, "reuse no outputs of earlier runs")
@@ -38,9 +38,6 @@ func jobPlan(e *env) *cobra.Command {
 // plan is `agent job plan`.
 func (j *jobRunCommand) plan(c *cobra.Command, args []string) (err error) {
 	j.DryRun = true
-	if len(args) == 0 {
-		return exit.Usagef("`%s` needs a file\nusage: %s", c.CommandPath(), c.UseLine())
-	}
 	address := ""
 	if !c.Flags().Changed("on") && !j.local {
 		if address, err = findAbsentAgent(c.Context(), j.Conn); err != nil {
@@ -71,6 +68,12 @@ func (j *jobRunCommand) plan(c *cobra.Command, args []string) (err error) {
 
 // checkPlan checks the flags for the plan of a single job, and warns about its likely errors.
 func (j *jobRunCommand) checkPlan(c *cobra.Command, job *sheaf.Job) error {
+	if _, err := pipeline.Select([]*sheaf.Job{job}, j.Only); err != nil {
+		return err
+	}
+	if !job.Reuse && !j.Planning.Diff {
+		ignored.NoReuse.Warn(j.UI, c.Flags())
+	}
 	j.Builder.WarnFlags(c, job)
 	j.Builder.WarnJob(job)
 	if j.Planning.Partitions < 1 {

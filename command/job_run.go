@@ -58,6 +58,7 @@ func jobRun(e *env) *cobra.Command {
 	f.BoolVar(&j.printOnly, "print", false, "print the jobspec instead of running it")
 	f.BoolVar(&j.Flat, "flat", false, "with -o, "+flatHelp)
 	f.BoolVar(&j.Unordered, "unordered", false, "print the output of each partition when it ends, not in the order of partitions")
+	f.StringArrayVar(&j.Secrets, "secret", nil, "give a temporary cluster the secret `NAME=FILE`, which stays in memory; may be repeated")
 	f.BoolVar(&j.Now, "now", false, "for a job with a schedule: start a run now, too")
 	return c
 }
@@ -70,7 +71,6 @@ func (j *jobRunCommand) bindSelection(c *cobra.Command) {
 	j.targets = target.Bind(f, "", targets...)
 	f.BoolVar(&j.local, "local", false, "the same as -on local")
 	f.BoolVar(&j.Builder.Resumes, "resume", false, "reuse the outputs of earlier runs in each job that does not state reuse")
-	f.StringArrayVar(&j.Secrets, "secret", nil, "give a temporary cluster the secret `NAME=FILE`, which stays in memory; may be repeated")
 	f.StringArrayVar(&j.Only, "only", nil, "of a file with several jobs, run this `JOB` and those that it needs")
 	f.IntVar(&j.Limit, "limit", 0, "try the jobs on the first `N` rows or partitions")
 }
@@ -80,9 +80,13 @@ func (j *jobRunCommand) load(c *cobra.Command, args []string) (kind target.Kind,
 	if kind, argument, err = j.selectTarget(c); err == nil {
 		jobs, err = j.Builder.Build(c, args)
 	}
-	if err == nil && j.Builder.Resumes && jobs[0].Stands() { // then all do
+	switch {
+	case err != nil || !j.Builder.Resumes:
+	case jobs[0].Stands(): // then all do
 		err = exit.Usagef("-resume applies to one command, but the cluster starts the runs of job %q\nwrite reuse = true in the job",
 			jobs[0].Name)
+	case !slices.ContainsFunc(jobs, func(job *sheaf.Job) bool { return job.Meta[sheaf.DefaultReuseMeta] != "" }):
+		ignored.StatedReuse.Warn(j.UI, c.Flags())
 	}
 	return kind, argument, jobs, err
 }

@@ -22,13 +22,12 @@ const (
 // errLostOutputs asks for another submission.
 var errLostOutputs = errors.New("outputs are lost")
 
-// mayRemake reports whether another submission would repeat only what is lost or has failed.
+// mayRemake reports whether another submission would repeat only what is lost, and what has failed because of that.
 func (s *session) mayRemake(runs []sheaf.RunSummary) bool {
-	if !s.keepsRuns() || s.hasRemade {
-		return false
-	}
 	for i, job := range s.pipeline.Jobs {
-		if runs[i].Partitions.Succeeded > 0 && (!job.Reuse || s.Rerun || s.pipeline.Renewed[job.Name] != "") {
+		lacksInput := slices.ContainsFunc(runs[i].Remedies, func(r sheaf.Remedy) bool { return r.Kind == sheaf.RemedyRetryLost })
+		repeatsAll := !job.Reuse || s.Rerun || s.pipeline.Renewed[job.Name] != ""
+		if c := runs[i].Partitions; c.Succeeded > 0 && repeatsAll || c.Failed > 0 && !lacksInput {
 			return false
 		}
 	}
@@ -38,7 +37,7 @@ func (s *session) mayRemake(runs []sheaf.RunSummary) bool {
 // checkLosses returns errLostOutputs if outputs are lost, and can be made again. writeErr is the outcome of writing -o.
 func (s *session) checkLosses(ctx context.Context, runs []sheaf.RunSummary, writeErr error) error {
 	hasFailed := slices.ContainsFunc(runs, func(run sheaf.RunSummary) bool { return run.Status == sheaf.RunFailed })
-	if writeErr == nil && !hasFailed || !s.mayRemake(runs) {
+	if writeErr == nil && !hasFailed || !s.keepsRuns() || s.hasRemade {
 		return nil
 	}
 	for poll := range lossPolls {
@@ -46,7 +45,7 @@ func (s *session) checkLosses(ctx context.Context, runs []sheaf.RunSummary, writ
 			break
 		}
 		now, _ := s.pipeline.Summaries(ctx) // the outcome of the runs is reported instead
-		if slices.ContainsFunc(now, func(run sheaf.RunSummary) bool { return run.Unreached > 0 }) {
+		if slices.ContainsFunc(now, func(run sheaf.RunSummary) bool { return run.Unreached > 0 }) && s.mayRemake(now) {
 			return errLostOutputs
 		}
 	}

@@ -104,8 +104,10 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 		keeper := upload.NewKeeper(ctx, r.UI, conn.Client())
 		defer keeper.Close()
 		keeper.Expect(jobs, upload.Screen{ProjectDir: r.Builder.Dir(), ResultDirs: resultDirs, SecretFiles: r.Builder.SecretFiles})
-		if err := s.registerSecrets(ctx, secrets); err != nil {
-			return err
+		if !r.DryRun { // a new value would end the reuse of results
+			if err := s.registerSecrets(ctx, secrets); err != nil {
+				return err
+			}
 		}
 		switch err := s.upload(ctx, keeper); {
 		case err != nil:

@@ -58,7 +58,7 @@ func (r *Runner) readSecrets(jobs []*sheaf.Job) (map[string][]byte, error) {
 	}
 	for _, job := range jobs {
 		for _, name := range slices.Concat(job.SecretNames(), job.NotifySecretNames()) {
-			if values[name] == nil {
+			if values[name] == nil && !r.DryRun {
 				return nil, exit.Usagef("job %q needs the secret %q\nadd -secret %s=FILE", job.Name, name, name)
 			}
 		}

@@ -20,7 +20,7 @@ func (s *site) testNotices(t *testing.T) {
 			"-\n.: big o o: results.csv\n"},
 		{"new hard link", `touch a; remote -- ln a b 2>&1 | grep -o 'separate files.*'`, "separate files: \"b\"\n"},
 		{"files of a failed task", `echo x > a; c='cp {} {out}.xml; mkdir -p logs; echo y > logs/b; false'
-			remote a -o o -- "$c" 2>&1 | grep -c keep-failed; remote a -o o -- 'false {} {out}' 2>&1 | grep -c keep-failed
+			remote a -o o -- "$c" 2>&1 | grep -c keep-failed; remote a -- false 2>&1 | grep -c keep-failed
 			remote a -o o -keep-failed -- "$c"; cat o/.sheaf-failed-*/{a.xml,logs/b}; ls . o`, "1\n0\nx\ny\n.:\na\no\n\no:\n"},
 		{"stdin", `echo 1 | remote -- cat 2>&1; remote -- cat 2>&1`, "1\n"},
 		{"pipe of the shell", `touch a b; remote a -- cat {} <(echo) 2>&1 | grep -c 'cannot open there'

@@ -43,7 +43,8 @@ func (c *Collector) takeFailed(e api.Ended, trace *deps.Trace) {
 	switch {
 	case !keeps && f.anyDiscarded:
 	case w.Request.OnCopies():
-		f.anyDiscarded = !keeps && (trace.IsEmpty() && w.Command.UsesOut() || trace != nil && slices.ContainsFunc(trace.Accesses, isWrittenFile))
+		mayHaveWritten := w.Command.UsesOut() || trace != nil && slices.ContainsFunc(trace.Accesses, isWrittenFile) // traces lack {out}
+		f.anyDiscarded = !keeps && mayHaveWritten
 	case w.Command.UsesOut():
 		err := c.in.Out.Dir.FailedFiles(e.Partition, e.Attempt, func(path, name string) error {
 			if !keeps {
@@ -68,6 +69,6 @@ func (f *failedFiles) report(ui *output.UI) {
 	if f.kept.Files > 0 {
 		ui.Notef("%s of failed tasks: %s", phrase.Count(f.kept.Files, "file"), phrase.Escape(f.kept.Dir))
 	} else if f.anyDiscarded {
-		ui.Hintf("the files that failed tasks wrote are discarded; to keep them, add -keep-failed")
+		ui.Hintf("the files of failed tasks are discarded; to keep them, add -keep-failed")
 	}
 }

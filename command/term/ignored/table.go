@@ -32,6 +32,7 @@ var (
 	NoRun             = rule("without -now: no run starts", "unordered", "stale")
 	Standing          = rule("for a standing job without -now", "detach", "o", "flat", "id", "timeout", "hold", "rerun", "unordered")
 	NoReuse           = rule("without -resume, or reuse = true in the jobspec: all partitions run anyway", "rerun")
+	StatedReuse       = rule(": it applies to batch jobs in one region that do not state reuse", "resume")
 	NoLocalFiles      = rule("on this job: it names no files of this machine", "upload")
 	OwnNamespace      = rule("on this job: its jobspec sets namespace = %q", "namespace")
 	SelectedNamespace = rule(": the job goes to the selected namespace %q\nremove it from the jobspec, or add -namespace default")
