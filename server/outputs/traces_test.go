@@ -22,12 +22,13 @@ type traceNode struct {
 	difference string
 	untraced   []string
 	checkErr   error
+	isOld      bool     // it runs 0.10.0
 	runs       []string // of the requests
 }
 
 func (n *traceNode) CheckTraces(_ context.Context, req *wire.CheckTracesRequest, _ ...grpc.CallOption) (*wire.CheckTracesReply, error) {
 	n.runs = append(n.runs, req.Runs...)
-	return &wire.CheckTracesReply{Difference: n.difference, Untraced: n.untraced}, n.checkErr
+	return &wire.CheckTracesReply{Difference: n.difference, Untraced: n.untraced, TracesUnderLandlock: !n.isOld}, n.checkErr
 }
 
 // TestCheckTraces uses a run with an output on node a, whose producer has outputs on a and b.
@@ -55,9 +56,11 @@ func TestCheckTraces(t *testing.T) {
 		b                             *traceNode
 		difference, untraced, queries string
 	}{
-		"unchanged": {"run", &traceNode{}, "", "", both},
-		"changed":   {"run", &traceNode{difference: `"/x" changed`}, `"/x" changed`, "", both},
-		"untraced":  {"run", &traceNode{untraced: []string{"producer", "deleted"}}, "", "producer", both},
+		"unchanged":          {"run", &traceNode{}, "", "", both},
+		"changed":            {"run", &traceNode{difference: `"/x" changed`}, `"/x" changed`, "", both},
+		"untraced":           {"run", &traceNode{untraced: []string{"producer", "deleted"}}, "", "producer", both},
+		"untraced by 0.10.0": {"run", &traceNode{untraced: []string{"producer"}, isOld: true}, wire.NotTraced, "", both},
+		"traced by 0.10.0":   {"run", &traceNode{isOld: true}, "", "", both},
 		"failing node": {"run", &traceNode{checkErr: status.Error(codes.Internal, "disk error")},
 			"node b cannot compare its files: disk error", "", both},
 		"unreachable node": {"run", &traceNode{gapNode: gapNode{err: errors.New("connection refused")}}, "", "", "[run producer] []"},

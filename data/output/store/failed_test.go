@@ -53,12 +53,12 @@ func TestOutputsOfFailedAttempts(t *testing.T) {
 	if err := r.Orphans(func(k Key) error { t.Errorf("got orphan %v, want none", k); return nil }); err != nil {
 		t.Error(err)
 	}
-	f, err := r.OpenFile(next, "o", "f", 1, 2)
+	f, _, err := r.Open(next, "o", "f")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if data, err := io.ReadAll(f); string(data) != "ex" || f.Close() != nil {
-		t.Errorf("got %q, %v, want ex", data, err)
+	if data, err := io.ReadAll(f); string(data) != "text" || f.Close() != nil {
+		t.Errorf("got %q, %v, want text", data, err)
 	}
 	checkKept := func(step string, want ...Key) {
 		t.Helper()

@@ -439,7 +439,7 @@ func TestOutputFiles(t *testing.T) {
 	}
 	must(t, r.DeleteOutput(Key{0, 1}))
 	must(t, r.DeleteOutput(Key{0, 1}))
-	if got := read(Key{0, 1}, "a", "sub/f", 0, 0); got != "not_found" {
+	if got := read(Key{0, 1}, "a", "sub/f"); got != "not_found" {
 		t.Errorf("after deletion: got %q, want not_found", got)
 	}
 	if _, err := r.Record(0, 1); err != nil {
