@@ -36,6 +36,8 @@ type collection struct {
 	space *sandbox.Space // nil if the staging has failed
 	files []sheaf.JobFile
 	limit int64 // bytes
+	// readUpload returns the content of one of the files that has a Source instead of Data.
+	readUpload func(path string) ([]byte, error)
 
 	wanted          bool // its outputs are kept
 	exited          bool // its task cannot be writing any more
@@ -69,9 +71,11 @@ type collectError struct {
 func (c *collector) collect(x *execution.Execution) {
 	d, t := runState(x.Run), ensureTask(x)
 	killed, lost := x.Stop == execution.StopKilled, x.Result.Outcome == sheaf.OutcomeLost
+	run := x.Run.ID
 	work := &collection{
 		id: x.ID, key: storeKey(x.Partition, x.Attempt), job: d.job, store: d.store, space: t.space,
 		files: d.job.Task.WorkingFiles(), limit: d.diskLimit(),
+		readUpload:      func(path string) ([]byte, error) { return c.spaces.ReadFile(run, path) },
 		wanted:          x.Result.KeepsOutput() && !killed,
 		exited:          !lost,
 		keepsFailed:     d.job.Failure.KeepOutput && !killed && !lost,

@@ -29,7 +29,7 @@ func (c *collection) checkResultKept() *collectError {
 	case c.wroteInputs:
 		return &collectError{sheaf.FailOutput, "the task has written within an input, which is discarded, and nothing to its outputs: " +
 			"write to " + outputPath(job) + " instead"}
-	case job.Task.IsShell() && !c.inWorker && !c.isClean && !mayFindNothing(job, c.files):
+	case job.Task.IsShell() && !c.inWorker && !c.isClean && !c.mayFindNothing():
 		return &collectError{sheaf.FailOutput, "the task has left files in its working directory, which is discarded, and nothing in its " +
 			"outputs: write to " + outputPath(job) + " instead, or set allow_empty = true in that output"}
 	}
@@ -55,7 +55,8 @@ func outputPath(job *sheaf.Job) string {
 
 // mayFindNothing reports whether a shell may leave its outputs empty on purpose: the job says so, or the task knows where to write. It
 // does if its script, one of its variables or one of the files that it gets names an output.
-func mayFindNothing(job *sheaf.Job, files []sheaf.JobFile) bool {
+func (c *collection) mayFindNothing() bool {
+	job := c.job
 	text := shellscript.WithoutPrelude(fmt.Sprint(job.Task.Config["args"].([]any)[1])) + fmt.Sprint(job.Task.Env)
 	return slices.ContainsFunc(job.Outputs, func(o sheaf.Output) bool {
 		name := regexp.QuoteMeta(o.Name)
@@ -63,7 +64,18 @@ func mayFindNothing(job *sheaf.Job, files []sheaf.JobFile) bool {
 		inShell := regexp.MustCompile(asPath + `|(^|[^\w.]|-\w)` + name + `($|[^\w.-])`) // not total.txt for total
 		// Other languages have variables with such names, as in `out = open(…)` and `as out:`.
 		inFile := regexp.MustCompile(asPath + `|(?m)(^|[^\w.]|-\w)` + name + `(["'/;]|\s*$| +[^ =<])`)
-		return o.AllowEmpty || o.Path == sheaf.WorkingDir || inShell.MatchString(text) ||
-			slices.ContainsFunc(files, func(f sheaf.JobFile) bool { return inFile.Match(f.Data) })
+		return o.AllowEmpty || o.Path == sheaf.WorkingDir || inShell.MatchString(text) || c.isInFiles(inFile)
 	})
+}
+
+// isInFiles reports whether one of the job's files may have a match. Uploaded ones come last, because they are large.
+func (c *collection) isInFiles(pattern *regexp.Regexp) bool {
+	return slices.ContainsFunc(c.files, func(f sheaf.JobFile) bool { return pattern.Match(f.Data) }) ||
+		slices.ContainsFunc(c.files, func(f sheaf.JobFile) bool {
+			if f.Source == "" {
+				return false
+			}
+			data, err := c.readUpload(f.Path)
+			return err != nil || pattern.Match(data)
+		})
 }

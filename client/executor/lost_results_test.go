@@ -15,6 +15,15 @@ func TestDiscardedFilesFailTheTask(t *testing.T) {
 			Task: sheaf.Task{Driver: "exec", Config: map[string]any{"args": []any{"-c", shellscript.StrictMode + script, sheaf.ShellName}}}}
 	}
 	program := &sheaf.Job{Outputs: []sheaf.Output{{Name: "sums", Path: "/sums"}}}
+	allowsEmpty := shell("sort in/a > tmp")
+	allowsEmpty.Outputs[0].AllowEmpty = true
+	sent := func(script string) collection {
+		return collection{job: shell("./run.sh"), files: []sheaf.JobFile{{Path: "run.sh", Data: []byte(script)}}}
+	}
+	uploaded := func(script string) collection {
+		return collection{job: shell("./run.sh"), files: []sheaf.JobFile{{Path: "run.sh", Source: "upload://default/0"}},
+			readUpload: func(string) ([]byte, error) { return []byte(script), nil }}
+	}
 	for name, c := range map[string]struct {
 		work collection
 		want string
@@ -25,7 +34,13 @@ func TestDiscardedFilesFailTheTask(t *testing.T) {
 		"in the working directory":   {collection{job: shell("sort in/a > sorted")}, "write to sums/NAME"},
 		"a filter without hits":      {collection{job: shell("sort in/a > tmp; pick tmp sums/")}, ""},
 		"the same with a variable":   {collection{job: shell("sort in/a > tmp; pick tmp $SHEAF_OUTPUT_SUMS")}, ""},
-		"a script may name it":       {collection{job: shell("./run.sh"), files: []sheaf.JobFile{{Path: "run.sh"}}}, ""},
+		"a script that does not":     {sent("sort $1 > sorted"), "write to sums/NAME"},
+		"a variable in a script":     {sent("sums = open('sorted', 'w')"), "write to sums/NAME"},
+		"a script that names it":     {sent("sort $1 > tmp; pick tmp sums"), ""},
+		"a script with its variable": {sent("os.environ['SHEAF_OUTPUT_SUMS']"), ""},
+		"an upload that does not":    {uploaded("sort $1 > sorted"), "write to sums/NAME"},
+		"an upload that names it":    {uploaded("sort $1 > tmp; pick tmp sums/"), ""},
+		"allow_empty":                {collection{job: allowsEmpty}, ""},
 		"a worker":                   {collection{job: shell("serve"), inWorker: true}, ""},
 		"nothing left":               {collection{job: shell("true"), isClean: true}, ""},
 		"no outputs":                 {collection{job: &sheaf.Job{}, wroteInputs: true}, ""},

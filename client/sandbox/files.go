@@ -35,6 +35,11 @@ func (r *Root) WriteFiles(run sheaf.RunID, files []sheaf.JobFile) ([]*driverpb.M
 	return mounts, nil
 }
 
+// ReadFile returns a file that [Root.WriteFiles] has written.
+func (r *Root) ReadFile(run sheaf.RunID, path string) ([]byte, error) {
+	return os.ReadFile(filepath.Join(r.filesDir(run), path))
+}
+
 // RemoveFiles removes the files of a run. None of its executions is running.
 func (r *Root) RemoveFiles(run sheaf.RunID) error {
 	err := rmtree.Tree(r.filesDir(run))
