@@ -34,13 +34,16 @@ func (e *Executor) Hello(ctx context.Context, number uint64, out *session.Outbox
 	return hello, err
 }
 
-// RejectUntil makes the node take no work because of an error, until a write that has failed succeeds.
+// minSpaceForWork is what a full disk must have free again. That a small write succeeds means little: its failure has freed a block.
+const minSpaceForWork = 1 << 20
+
+// RejectUntil makes the node take no work because its disk is full, until there is space and a write that has failed succeeds.
 func (e *Executor) RejectUntil(cause error, write func() error) {
 	e.loop.Post(func() {
 		e.Link.Reject(cause)
 		e.loop.Go(func() {
 			for wait.Sleep(e.loop.Context(), uplink.NoSpaceDelay) == nil {
-				if write() == nil {
+				if e.cfg.Space.Fits(minSpaceForWork) && write() == nil {
 					e.loop.Post(e.Link.Accept)
 					return
 				}

@@ -1,11 +1,13 @@
 package nodes
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -88,5 +90,36 @@ func TestClientDiskGC(t *testing.T) {
 				t.Errorf("output %d of %s: got %v, %v, want the complete file", i, run, info, err)
 			}
 		}
+	}
+}
+
+// TestClientStartsOnFullDisk: it serves its only copies, and takes work again once there is space.
+func TestClientStartsOnFullDisk(t *testing.T) {
+	t.Parallel()
+	disk, dir := mountTmpfs(t, 32), harness.RandomFiles(t, 1, 1000)
+	c := harness.NewCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1,
+		ClientSettings: jobtest.ExecOnly + "\nresources { disk = \"1GiB\" }"})
+	client, filler := c.Clients[0], filepath.Join(disk, "filler")
+	client.DataDir = disk
+	c.Start()
+	c.Submit("before", copyJob(dir, 1))
+	c.WaitSuccess("before")
+	client.Kill()
+	if err := os.WriteFile(filler, make([]byte, 32<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
+		t.Fatalf("got %v, want a full disk", err)
+	}
+	client.Start()
+	checkCopied(t, c.Servers[0], "before", dir)
+	time.Sleep(2 * time.Second) // it tries to write again every second
+	c.Submit("after", copyJob(dir, 1))
+	harness.WaitFor(t, "the run waits for the client's disk", func() bool {
+		return strings.Contains(c.Servers[0].MustRun("job", "explain", "after"), "record the number")
+	})
+	if err := os.Remove(filler); err != nil {
+		t.Fatal(err)
+	}
+	c.WaitSuccess("after")
+	if got := c.Partition("after", 0).Attempt; got != 1 {
+		t.Errorf("got attempt %d, want none on the full disk", got)
 	}
 }
