@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 )
 
 // largeContent is just large enough to be mounted.
@@ -133,6 +134,51 @@ func TestRetryOfLargeFiles(t *testing.T) {
 		p.want(2, "echo more >> $f; "+script+"; tail -n 1 $f | tee out/last", "copy\ncopy\n"+largeSum+"  -\nmore\n")
 		if read(t, p.dir, "in/a") != largeContent {
 			t.Error("got a changed original, want only the copy changed")
+		}
+	})
+}
+
+// TestLargeFileOfOtherGroup: in its user namespace, a task cannot give files the user's other groups. Only that repeats it unasked.
+func TestLargeFileOfOtherGroup(t *testing.T) {
+	needs.Root(t)
+	eachLargeProject(t, func(t *testing.T, p largeProject) {
+		if p.IsRoot {
+			return
+		}
+		const lab, hint = 4242, "a second attempt would get copies"
+		for _, c := range []struct {
+			name, retry, step, debug string
+			group                    int
+			starts, code             int
+			hasHint                  bool
+		}{
+			{name: "needs the group", step: fmt.Sprint("chgrp ", lab, " out/a"), group: lab, starts: 2},
+			{name: "always fails", step: "false", group: lab, starts: 2, code: 3},
+			{name: "states attempts", retry: "retry { attempts = 1 }", step: "false", group: lab, starts: 1, code: 3, hasHint: true},
+			{name: "own group", step: "false", group: int(p.stat("in").Gid), starts: 1, code: 3, hasHint: true},
+			{name: "succeeds", debug: "tlsrsakex=1", step: "[ $GODEBUG = tlsrsakex=1 ]", group: lab, starts: 1}, // fatal for a loader
+		} {
+			if err := os.Chown(p.dir+"/in/a", -1, c.group); err != nil {
+				t.Fatal(err)
+			}
+			log := p.TempDir(t) + "/starts"
+			write(t, p.dir+"/job.hcl", fmt.Sprintf(`job "large" {
+				input "in" { source = "in" }
+				env = { GODEBUG = "%s" }
+				shell = "echo >> %s; touch out/a; %s"
+				output "out" {}
+				%s
+			}`, c.debug, log, c.step, c.retry))
+			cmd := exec.CommandContext(t.Context(), harness.Binary, "run", "job.hcl", "-o", p.TempDir(t)+"/result")
+			cmd.Dir, cmd.Env = p.dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + p.TempDir(t)}
+			p.RunAs(cmd)
+			cmd.SysProcAttr.Credential.Groups = []uint32{lab}
+			out, _ := cmd.CombinedOutput() // see its exit code
+			starts, _ := os.ReadFile(log)  // missing if there were none
+			if code := cmd.ProcessState.ExitCode(); code != c.code || len(starts) != c.starts || strings.Contains(string(out), hint) != c.hasHint {
+				t.Errorf("%s: got exit code %d and %d starts, want %d and %d, and a hint: %t\n%s",
+					c.name, code, len(starts), c.code, c.starts, c.hasHint, out)
+			}
 		}
 	})
 }

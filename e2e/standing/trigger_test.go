@@ -2,6 +2,7 @@ package standing
 
 import (
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/e2e/rig/harness"
 	"github.com/sheaf-run/agent/e2e/rig/jobtest"
 	"github.com/sheaf-run/agent/e2e/rig/s3test"
+	"github.com/sheaf-run/agent/internal/testkit/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -127,5 +129,45 @@ func TestChainOfTriggers(t *testing.T) {
 	}
 	if content := a.MustRun("job", "graph"); content != "s3://photos/\n└─→ thumbs\n   └─→ index\n      └─→ report\n" {
 		t.Errorf("got graph\n%s\nwant the chain of three jobs", content)
+	}
+}
+
+// TestTriggerWatchesEachNode: a job that runs on every node starts for a new file on any of them.
+func TestTriggerWatchesEachNode(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
+	logs, disks := harness.TempDir(t), []string{harness.TempDir(t), harness.TempDir(t)}
+	c := harness.NewCluster(t, harness.ClusterConfig{Servers: 1, Clients: 2,
+		ClientSettings: fmt.Sprintf("%s\nfile_root %q {}", jobtest.ExecOnly, logs)})
+	for i, a := range c.Clients {
+		write(t, disks[i]+"/old", "old\n")
+		a.Prepare = func(cmd *exec.Cmd) {
+			const script = `mount --bind "$0" "$1" && shift && exec "$@"`
+			wrapped := exec.Command("unshare", append([]string{"--mount", "sh", "-c", script, disks[i], logs}, cmd.Args...)...)
+			cmd.Path, cmd.Args = wrapped.Path, wrapped.Args
+		}
+	}
+	c.Start()
+	server := c.Servers[0]
+	server.MustRun("job", "run", "-detach", jobspec(t, fmt.Sprintf(`job "lines" {
+		type = "ops"
+		input "logs" { source = %q }
+		trigger {
+			on_change = ["logs"]
+			poll      = "1s"
+		}
+		shell = "cat logs/*"
+	}`, logs)))
+	waitLog := func(text string) {
+		harness.WaitFor(t, "a run prints "+text, func() bool { return strings.Contains(server.Run("job", "logs", "lines").Stdout, text) })
+	}
+	waitLog("old")
+	for i, disk := range disks {
+		text := fmt.Sprint("new-", i)
+		write(t, disk+"/new", text+"\n")
+		waitLog(text)
+	}
+	if runs := c.Runs(); len(runs) != 3 {
+		t.Errorf("got %d runs, want one for each change", len(runs))
 	}
 }
