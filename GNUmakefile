@@ -224,6 +224,7 @@ windows-test: build system-packages ## run the Windows command line under Wine, 
 
 cluster-test: system-packages ## test three servers and five clients under every fault; takes 45 minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 4h ./e2e/cluster -long -logs $(CURDIR)/bin/logs
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/nodes -run TestDamageAndRestarts -long -logs $(CURDIR)/bin/logs
 
 region-test: system-packages $(TOOLS)/versitygw ## test three regions 80 ms apart under partitions, delays and kills; takes 15 minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/regions -long -logs $(CURDIR)/bin/logs
