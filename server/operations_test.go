@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -404,12 +405,13 @@ func TestIncompleteInputIsReported(t *testing.T) {
 		return sheaf.OutcomeSucceeded
 	}
 	s.run(sheaf.RunSucceeded, withOutputs, func(j *sheaf.Job) { j.Retry.Attempts, j.Failure.Tolerate = 1, sheaf.Threshold{Percent: 50} })
-	got := s.home.InputWarnings(s.home.Snapshot(), []sheaf.RunID{"r", "r"}, true)
-	if len(got) != 1 || !strings.Contains(got[0], "1 of its 4 partitions failed") || !strings.HasSuffix(got[0], "agent job retry r") {
-		t.Errorf("got warnings %q, want one about the failed partition", got)
+	got, remedies := s.home.InputWarnings(s.home.Snapshot(), []sheaf.RunID{"r", "r"}, true)
+	want := []sheaf.Remedy{{Kind: sheaf.RemedyRetryFailed, Run: "r"}}
+	if len(got) != 1 || !strings.Contains(got[0], "1 of its 4 partitions failed") || !slices.Equal(remedies, want) {
+		t.Errorf("got warnings %q and the remedies %v, want one about the failed partition", got, remedies)
 	}
 	s.retry(server.RetryFailed, nil)
-	if got := s.home.InputWarnings(s.home.Snapshot(), []sheaf.RunID{"r"}, true); got != nil {
+	if got, _ := s.home.InputWarnings(s.home.Snapshot(), []sheaf.RunID{"r"}, true); got != nil {
 		t.Errorf("got warnings %q after the retry, want none", got)
 	}
 }
