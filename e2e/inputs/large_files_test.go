@@ -175,7 +175,8 @@ func TestLargeFileOfOtherGroup(t *testing.T) {
 			cmd.SysProcAttr.Credential.Groups = []uint32{lab}
 			out, _ := cmd.CombinedOutput() // see its exit code
 			starts, _ := os.ReadFile(log)  // missing if there were none
-			if code := cmd.ProcessState.ExitCode(); code != c.code || len(starts) != c.starts || strings.Contains(string(out), hint) != c.hasHint {
+			code := cmd.ProcessState.ExitCode()
+			if code != c.code || len(starts) != c.starts || strings.Contains(string(out), hint) != c.hasHint {
 				t.Errorf("%s: got exit code %d and %d starts, want %d and %d, and a hint: %t\n%s",
 					c.name, code, len(starts), c.code, c.starts, c.hasHint, out)
 			}

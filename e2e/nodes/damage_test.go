@@ -19,7 +19,7 @@ import (
 )
 
 // damagedPipeline passes each file of DIR through a stage, a reduce, a glob and a merge. Its tasks wait for the files in GATES, so that
-// damage comes before the reads. Their parallelism leaves slots for the jobs that they wait for.
+// damage comes before the reads. Their parallelism leaves a slot on each client for the jobs that they wait for.
 const damagedPipeline = `
 job "first" {
   count = SAMPLES
@@ -59,7 +59,7 @@ func TestDamageAndRestarts(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			c := &damageCampaign{t: t, random: seeded.Rand(seed, 0), samples: harness.Scale(24, 60), gates: harness.TempDir(t)}
 			c.Cluster = harness.StartCluster(t, harness.ClusterConfig{Servers: []int{1, 3}[seed%2], Clients: 3,
-				ClientSettings: jobtest.ExecOnly + "\nslots = 2"})
+				ClientSettings: jobtest.ExecOnly + "\nslots = 4"})
 			c.dir = harness.RandomFiles(t, c.samples, []int{50 << 10, 100, 3 << 20}[seed%3])
 			c.run()
 		})
@@ -200,7 +200,8 @@ func (c *damageCampaign) waitRepairs(run string) {
 func (c *damageCampaign) restartLeaderDuring(run string) {
 	done := 1 + c.random.IntN(c.samples/2)
 	c.waitFor(fmt.Sprint(done, " partitions of ", run, " succeed"), func() bool {
-		return len(slices.DeleteFunc(c.Partitions(run), func(p sheaf.Partition) bool { return p.State != sheaf.PartitionSucceeded })) >= done
+		isOpen := func(p sheaf.Partition) bool { return p.State != sheaf.PartitionSucceeded }
+		return len(slices.DeleteFunc(c.Partitions(run), isOpen)) >= done
 	})
 	leader := c.Leader()
 	if err := syscall.Kill(leader.Process().PID(), syscall.SIGSTOP); err != nil {

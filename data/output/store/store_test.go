@@ -426,7 +426,8 @@ func TestOutputFiles(t *testing.T) {
 		want       string
 	}{
 		{"a", "sub/f", "a0"}, {"b", "sub/f", "b0"}, {"a", "in", "a0"}, {"a", "out", "invalid"}, {"a", "../b/sub/f", "invalid"},
-		{"a", "sub", "invalid"}, {"a", "gone", "not_found"}, {"..", "x", "invalid"}, {"c", "passwd", "invalid"}, {"a", "sub/f/x", "invalid"},
+		{"a", "sub", "invalid"}, {"a", "gone", "not_found"}, {"..", "x", "invalid"},
+		{"c", "passwd", "invalid"}, {"a", "sub/f/x", "invalid"},
 	} {
 		if got := read(Key{0, 1}, c.name, c.path); got != c.want {
 			t.Errorf("%s/%s: got %q, want %q", c.name, c.path, got, c.want)
