@@ -144,6 +144,9 @@ func (c *fileCopy) fetch(ctx context.Context, p sheaf.Part, from int64, sum hash
 		}
 		stalls++
 		if stalls >= maxStalledAttempts || !isResumable(err) {
+			if onCorrupt := c.w.src.OnCorrupt; onCorrupt != nil && errors.Is(err, io.ErrUnexpectedEOF) { // the file may be too short
+				return errors.Join(err, onCorrupt(ctx, c.line.File, p))
+			}
 			return err
 		}
 	}
