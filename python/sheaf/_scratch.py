@@ -38,6 +38,13 @@ def _may_travel(entry: str, sent: list[str]) -> bool:
     return any(is_within(entry, path) for path in [".", *sent]) or any(is_within(path, entry) for path in [".", *sent, *modules])
 
 
+def _is_own_code(entry: str, sent: list[str]) -> bool:
+    """Reports whether an entry of sys.path has the user's modules, and no libraries that would replace those of an environment."""
+    inherited = [os.path.abspath(path) for path in os.environ.get("PYTHONPATH", "").split(os.pathsep) if path]
+    is_library = os.path.abspath(entry) in inherited and not _may_travel(entry, sent)
+    return not (is_library or is_installed(entry) or is_of_interpreter(entry))
+
+
 class Scratch:
     """For other machines it is in the working directory, from where files travel or are shared."""
 
@@ -71,10 +78,10 @@ class Scratch:
             file.writelines(parts)
         return f"{self.name}/{name}"
 
-    def write_task(self, sent: list[str], **task: Any) -> None:
-        """Writes the settings of the worker. sent has the paths of `with_`."""
+    def write_task(self, sent: list[str], has_environment: bool, **task: Any) -> None:
+        """Writes the settings of the worker. sent has the paths of `with_`. With has_environment, workers have their own packages."""
         if self._in_place:
-            path = [os.path.abspath(entry) for entry in sys.path]
+            path = [os.path.abspath(entry) for entry in sys.path if not has_environment or _is_own_code(entry, sent)]
         else:
             path = [os.path.relpath(entry or ".").replace(os.sep, "/") for entry in sys.path
                     if not is_installed(entry) and not is_of_interpreter(entry) and _may_travel(entry, sent)]

@@ -91,7 +91,8 @@ class Session:
         self._left_behind = {} if self._inherits_variables else _variables.left_behind(options)
         shared = options.get("with_") or []
         sent = [os.fspath(path) for path in ([shared] if isinstance(shared, (str, os.PathLike)) else shared)]
-        self.scratch.write_task(sent, kind=kind, resume=resume, cwd=os.getcwd(), spread=spread, variables=_variables.changed(options),
+        self.scratch.write_task(sent, bool(options.get("conda") or options.get("python")), kind=kind, resume=resume, cwd=os.getcwd(),
+                                spread=spread, variables=_variables.changed(options),
                                 retries=int(options.get("retries") or 0), has_timeout=bool(options.get("timeout")),
                                 has_channels=has_channels, left_behind=self._left_behind,
                                 interval=self.slots / self._calls_per_second if self._calls_per_second else 0)

@@ -96,3 +96,19 @@ def test_package_in_a_target_directory():
             def __call__(self, x): return 2 * x
         print(*sheaf.map(Double, [1]), *map(sheaf._state.is_own, [theirs, mine]))
         """).communicate() == ("2 False True\n", "")
+
+
+def test_environment_replaces_the_packages_of_the_caller(monkeypatch):
+    write("environment.yml")
+    write("bin/micromamba", f'#!/bin/sh\n[ $1 != create ] || exec {sys.executable} -m venv --without-pip "$5"\n')
+    os.chmod("bin/micromamba", 0o755)
+    monkeypatch.setenv("PATH", os.path.abspath("bin"), prepend=os.pathsep)
+    for path in "site-packages/library.py", "src/own.py":
+        write(path)
+        monkeypatch.syspath_prepend(os.path.abspath(os.path.dirname(path)))
+
+    def found(**options):
+        return list(sheaf.map(lambda name: bool(__import__("importlib.util").util.find_spec(name)), ["library", "own"], **options))
+
+    assert found() == [True, True]
+    assert found(conda="environment.yml") == [False, True]
