@@ -68,6 +68,7 @@ func runIDCommand(e *env, use, short, long string, run apiFunc) *cobra.Command {
 func withRun(ctx context.Context, e *env, name string, use apiFunc) error {
 	if last := e.conn.LocalRun(name); last != nil {
 		e.conn.Used.Store(true)
+		e.ui.OwnsRuns = true
 		return localagent.Inspect(ctx, last, localagent.Options{Version: e.version, Log: e.ui.Stderr}, func(client *api.Client) error {
 			return use(ctx, client, string(last.Run))
 		})

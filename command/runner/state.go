@@ -31,6 +31,9 @@ func (r *Runner) openState(jobs []*sheaf.Job) (*statedir.Dir, error) {
 	state, err := statedir.OpenPipeline(file, key...)
 	switch {
 	case err == nil:
+		if r.DryRun {
+			state.MarkBrief()
+		}
 		state.Describe(r.UI.Warn, r.describeState(file))
 	case r.hasShell(): // two such commands would write the same files
 		return nil, err

@@ -22,6 +22,8 @@ func (s *site) testNotices(t *testing.T) {
 		{"files of a failed task", `echo x > a; c='cp {} {out}.xml; mkdir -p logs; echo y > logs/b; false'
 			remote a -o o -- "$c" 2>&1 | grep -c keep-failed; remote a -- false 2>&1 | grep -c keep-failed
 			remote a -o o -keep-failed -- "$c"; cat o/.sheaf-failed-*/{a.xml,logs/b}; ls . o`, "1\n0\nx\ny\n.:\na\no\n\no:\n"},
+		{"failed task in place", `cd $SIGNALS; echo x > a; remote -shared-fs a -o o -keep-failed -- 'cp {} {out}.xml; false'
+			cat o/.sheaf-failed-*/a.xml; ls o`, "x\n"},
 		{"stdin", `echo 1 | remote -- cat 2>&1; remote -- cat 2>&1`, "1\n"},
 		{"pipe of the shell", `touch a b; remote a -- cat {} <(echo) 2>&1 | grep -c 'cannot open there'
 			for i in a 'a b'; do agent run $i -- cat {} <(echo) 2>&1 | grep -c 'others do not get'; done

@@ -32,6 +32,9 @@ const (
 	// lockTimeout covers a process that is exiting, or that prunes.
 	lockTimeout = 250 * time.Millisecond
 	lockPoll    = 10 * time.Millisecond
+	// briefFile marks a directory whose present or last holder needs it only briefly, and briefTimeout is how long others wait for that.
+	briefFile    = "brief"
+	briefTimeout = time.Minute
 )
 
 // ErrLocked is the cause of the error about a directory that another process is using.
@@ -70,32 +73,20 @@ func Hash(dir string, key []string) string {
 
 // OpenPipeline is Open for the jobs of a file.
 func OpenPipeline(jobspec string, key ...string) (*Dir, error) {
-	name, err := pipelineName(jobspec, key)
+	file, err := hostpath.Abs(jobspec)
 	if err != nil {
 		return nil, err
 	}
-	return create(name)
-}
-
-// HasPipeline reports whether [OpenPipeline] would find a state.
-func HasPipeline(jobspec string, key ...string) bool {
-	name, err := pipelineName(jobspec, key)
-	return err == nil && slices.ContainsFunc(Roots(), func(root string) bool {
-		_, err := os.Stat(filepath.Join(root, runsDir, name))
-		return err == nil
-	})
-}
-
-func pipelineName(jobspec string, key []string) (string, error) {
-	file, err := hostpath.Abs(jobspec)
-	if err != nil {
-		return "", err
-	}
 	origin, err := Locate()
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	return Hash(origin.Path, append([]string{"pipeline", origin.Translate(file)}, key...)), nil
+	return create(Hash(origin.Path, append([]string{"pipeline", origin.Translate(file)}, key...)))
+}
+
+// MarkBrief makes other commands wait for the directory, because this one only looks at it.
+func (d *Dir) MarkBrief() {
+	_ = os.WriteFile(filepath.Join(d.Path, briefFile), nil, 0o600) // they would find it locked instead
 }
 
 // OpenShared is like Open, for state that belongs to no working directory. name is a valid file name.
@@ -123,7 +114,11 @@ func create(name string) (*Dir, error) {
 		err := createRoot(root)
 		if err == nil {
 			var d *Dir
-			d, err = open(filepath.Join(root, runsDir, name), lockTimeout)
+			path, timeout := filepath.Join(root, runsDir, name), lockTimeout
+			if _, err := os.Lstat(filepath.Join(path, briefFile)); err == nil {
+				timeout = briefTimeout
+			}
+			d, err = open(path, timeout)
 			if err == nil || errors.Is(err, ErrLocked) {
 				return d, err
 			}
@@ -200,6 +195,7 @@ func open(path string, timeout time.Duration) (*Dir, error) {
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
+	_ = os.Remove(filepath.Join(path, briefFile)) // it rarely exists
 	return &Dir{opened: time.Now(), Path: path, lock: lock}, nil
 }
 

@@ -23,7 +23,7 @@ type jobPlan struct {
 	WaitsFor []string `json:"waits_for,omitempty"`
 	partitionCounts
 
-	sameResult bool // the job's result would equal that of its last run
+	sameResult *sheaf.RunStub // the last run of the job, if the result would equal that
 }
 
 type partitionCounts struct {
@@ -62,15 +62,20 @@ func (p *Pipeline) Plan(ctx context.Context) error {
 func (p *Pipeline) planJob(ctx context.Context, job *sheaf.Job, earlier []jobPlan) (jobPlan, error) {
 	r := jobPlan{Job: job.Name, Needs: jobspec.Dependencies(job)}
 	reads := jobspec.Dependencies(&sheaf.Job{Inputs: job.Inputs}) // without those of `after`
+	var trials []sheaf.RunStub                                    // the names of their jobs do not lead to them
 	for _, e := range earlier {
-		if !e.sameResult && slices.Contains(reads, e.Job) {
+		switch {
+		case !slices.Contains(reads, e.Job):
+		case e.sameResult == nil:
 			r.WaitsFor = append(r.WaitsFor, e.Job)
+		case job.Trial:
+			trials = append(trials, *e.sameResult)
 		}
 	}
 	if r.WaitsFor != nil {
 		return r, nil
 	}
-	alone := jobspec.Pin(job, p.Jobs, nil)
+	alone := jobspec.Pin(job, p.Jobs, trials)
 	eligible, err := p.countEligible(ctx, alone)
 	if err != nil {
 		return r, err
@@ -85,7 +90,7 @@ func (p *Pipeline) planJob(ctx context.Context, job *sheaf.Job, earlier []jobPla
 	}
 	r.partitionCounts, err = p.countPartitions(ctx, alone)
 	if err == nil && r.Run == 0 {
-		r.sameResult, err = p.hasSameResult(ctx, job, r.Partitions)
+		r.sameResult, err = p.findSameResult(ctx, job, r.Partitions)
 	}
 	return r, err
 }
@@ -120,16 +125,16 @@ func (p *Pipeline) countPartitions(ctx context.Context, job sheaf.Job) (r partit
 	return r, err
 }
 
-// hasSameResult reports whether a job that reuses all its partitions gets the result of its last run. It does not if an input was deleted.
-func (p *Pipeline) hasSameResult(ctx context.Context, job *sheaf.Job, partitions int) (bool, error) {
+// findSameResult returns the last run of a job that reuses all its partitions, if the result is the same. It is not if an input was
+// deleted.
+func (p *Pipeline) findSameResult(ctx context.Context, job *sheaf.Job, partitions int) (same *sheaf.RunStub, err error) {
 	last, _, err := p.Client.Summary(ctx, job.Name, api.Read{})
-	if sheaf.ClassOf(err) == sheaf.NotFound {
-		return false, nil
+	if err == nil && last.Status == sheaf.RunSucceeded && last.Partitions.Total == partitions && job.Reduce == nil {
+		same = &last.RunStub
+	} else if sheaf.ClassOf(err) == sheaf.NotFound {
+		err = nil
 	}
-	if err != nil {
-		return false, err
-	}
-	return last.Status == sheaf.RunSucceeded && last.Partitions.Total == partitions && job.Reduce == nil, nil
+	return same, err
 }
 
 func (r *jobPlan) describe(job *sheaf.Job) string {

@@ -107,7 +107,7 @@ func hintRemedies(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 			runArgs, exampleFailure(s.Failures))
 	}
 	mayRetry := slices.ContainsFunc(s.Failures, func(g sheaf.ErrorGroup) bool { return !g.InputChanged() })
-	if mayRetry {
+	if mayRetry && !ui.OwnsRuns {
 		ui.Hintf("run them again:  agent job retry %s -failed", runArgs)
 	}
 	switch {
@@ -118,7 +118,7 @@ func hintRemedies(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 			start += " -param " + phrase.ShellQuote(p.Name+"="+value)
 		}
 		ui.Hintf("if the data or the job have changed since, a retry does not see that; start a new run: %s", start)
-	case len(s.Failures) > 0 && !mayRetry:
+	case len(s.Failures) > 0 && !mayRetry && !ui.OwnsRuns:
 		ui.Hintf("to read the current files, submit the job again with agent job run")
 	}
 	if len(s.Failures) > 0 && s.KeepOutput {

@@ -109,7 +109,7 @@ func killedHints(ui *output.UI, s sheaf.RunSummary, runArgs string) (hints []str
 		return nil
 	case u.MaxMemory > u.Memory && s.Partitions.Cancelled == 0:
 		return []string{fmt.Sprintf("the memory could not grow beyond %s: no available node has more", u.Memory.Rounded())}
-	case runArgs != "":
+	case runArgs != "" && !ui.OwnsRuns:
 		hints = append(hints, fmt.Sprintf("more memory:     agent job retry %s -memory %s", runArgs, 2*u.Memory))
 	default:
 		hints = append(hints, "more memory:     "+ui.Setting("resources.memory", (2*u.Memory).String()))
