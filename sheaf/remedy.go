@@ -36,8 +36,9 @@ type Reader struct {
 // remedyWords has the words for the zero [Reader], and for those who need others.
 var remedyWords = map[RemedyKind]struct{ usual, owner, flags string }{
 	RemedyRetryFailed: {usual: "to complete the result: agent job retry RUN", owner: "to complete the result, run the command again"},
-	RemedyRetryLost:   {usual: "to make lost outputs again: agent job retry -lost RUN", owner: "to make lost outputs again, repeat the command"},
-	RemedyRepeatAll:   {usual: "to complete the result, run the pipeline again"},
+	RemedyRetryLost: {usual: "to make lost outputs again: agent job retry -lost RUN",
+		owner: "to make lost outputs again, repeat the command"},
+	RemedyRepeatAll: {usual: "to complete the result, run the pipeline again"},
 
 	RemedyLargerPieces: {usual: "raise max_bytes", flags: "raise -max-bytes"},
 	RemedyFitHeader: {usual: "raise max_bytes, or correct header, the number of lines that each piece begins with",

@@ -62,7 +62,8 @@ func TestCheckoutAndProvenanceHideOnlyWhatIsPrivate(t *testing.T) {
 		s.eventually(t, "PUT", "/v1/jobs", fmt.Sprintf(`{"id":%q,"job":{"name":"j","count":1,`+
 			`"task":{"name":"t","driver":"mock","config":{"stdout":%q},"env":{%q:"${attempt}"}}}}`, id, text, c.variable), `"run"`)
 		s.eventually(t, "GET", "/v1/job/"+id+"/summary", "", `"status":"succeeded"`)
-		if _, got := s.callFully("GET", "/v1/partition/"+id+"/0/checkout", "", reader); strings.Contains(got, "submit-jobs") != c.isPrivate {
+		_, got := s.callFully("GET", "/v1/partition/"+id+"/0/checkout", "", reader)
+		if strings.Contains(got, "submit-jobs") != c.isPrivate {
 			t.Errorf("checkout of %s: got %s, want that it needs submit-jobs: %t", id, got, c.isPrivate)
 		}
 		_, got := s.callFully("GET", "/v1/job/"+id+"/provenance?path=stdout", "", reader)

@@ -75,7 +75,8 @@ func describeFailure(x *execution.Execution, ev *driverpb.Exited) {
 				text.Message += " (" + failure.Hint + ")"
 			}
 		}
-		if d := runState(x.Run); ev.GetInNamespace() && x.Result.Failure == sheaf.FailExit && d.job.Retry.Attempts == 1 && !d.spec.GetShare() {
+		d := runState(x.Run)
+		if ev.GetInNamespace() && x.Result.Failure == sheaf.FailExit && d.job.Retry.Attempts == 1 && !d.spec.GetShare() {
 			text.Message += " (its large inputs were mounted; with retry { attempts = 2 }, a second attempt would get copies)"
 		}
 		if hitReadOnlyRoot(x, text.Stderr) {

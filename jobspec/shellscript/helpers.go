@@ -60,7 +60,8 @@ var helpers = []helper{
 	{earlyHelper, `_sheaf_early() { set -- $? "${PIPESTATUS[@]}" $1; case $3/$2/$4 in (215/*|214/141/*|214/*/true) ;; ` +
 		`(214/*) [[ ! -o pipefail ]] || return $2;; (*) return $1;; esac; }; `, earlyHelper + posixEarly},
 	{conditionHelper,
-		`_sheaf_condition() { local all=("${PIPESTATUS[@]}") s last worst cut=0; last=${all[0]} worst=${all[0]}; for s in "${all[@]:1}"; do ` +
+		`_sheaf_condition() { local all=("${PIPESTATUS[@]}") s last worst cut=0; last=${all[0]} worst=${all[0]}; ` +
+			`for s in "${all[@]:1}"; do ` +
 			`[ $s != 214 ] || s=215; case $s in 215) [ $last = 0 ] || cut=$last; last=0;; 0) last=0;; *) last=$s worst=$s;; esac; done; ` +
 			`[[ -o pipefail && $s$2 != 215true && $last = 0 ]] || return $last; [ $cut != 0 ] || return $worst; ` +
 			`_sheaf_record $1 "exit code $cut in a condition"; exit $cut; }; `,

@@ -133,7 +133,8 @@ func New(c Config) *Term {
 	t := &Term{config: c, Broker: broker.New()}
 	env := control.Env{Snapshot: c.Store.Snapshot, Log: t, Clock: startClock(c), Logger: c.Logger}
 	t.Env = env
-	t.raiser = &levelRaiser{control.NewLoop(env), func(ctx context.Context) (uint32, <-chan struct{}) { return t.config.SupportedLevel(ctx) }}
+	t.raiser = &levelRaiser{control.NewLoop(env),
+		func(ctx context.Context) (uint32, <-chan struct{}) { return t.config.SupportedLevel(ctx) }}
 	t.Tracker = tracker.New(env.Snapshot)
 	t.rejections = rejection.NewJudge(env.Snapshot, func(snap *state.Snapshot, r *state.Run) []sheaf.NodeID {
 		return t.Evaluator.Preparers(snap, r)

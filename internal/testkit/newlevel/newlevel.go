@@ -1,4 +1,4 @@
-// Package newlevel gives the tests that import it a feature of jobs that needs the newest level. Right after a release there is no real one.
+// Package newlevel gives the tests that import it a feature of jobs that needs the newest level. After a release there is no real one.
 package newlevel
 
 import (
