@@ -66,7 +66,7 @@ func TestCheckoutAndProvenanceHideOnlyWhatIsPrivate(t *testing.T) {
 		if strings.Contains(got, "submit-jobs") != c.isPrivate {
 			t.Errorf("checkout of %s: got %s, want that it needs submit-jobs: %t", id, got, c.isPrivate)
 		}
-		_, got := s.callFully("GET", "/v1/job/"+id+"/provenance?path=stdout", "", reader)
+		_, got = s.callFully("GET", "/v1/job/"+id+"/provenance?path=stdout", "", reader)
 		if !strings.Contains(got, "a.csv") || strings.Contains(got, "abc123") {
 			t.Errorf("provenance of %s: got %s, want the URL without a query", id, got)
 		}

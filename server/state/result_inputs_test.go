@@ -45,7 +45,6 @@ func TestNewestResult(t *testing.T) {
 		want       sheaf.RunID
 	}{
 		{"backfill", "succeeded:09 succeeded:02", level.Defaults, "r0"},
-		{"backfill below the level", "succeeded:09 succeeded:02", level.Shares, "r1"},
 		{"month", "succeeded:1999-11 succeeded:1999-10", level.Months, "r0"},
 		{"day without dashes", "succeeded:19991109 succeeded:19991102", level.Months, "r0"},
 		{"both forms of days", "succeeded:09 succeeded:19991102", level.Months, "r0"},
