@@ -92,7 +92,7 @@ func (r *reader) runJob(i int) error {
 	name, outputs := jobNames(b)
 	if b.file != "" {
 		isRun := func(command string) bool { return r.mentionedLater(i, command+b.file) }
-		if !slices.ContainsFunc([]string{" run ", "job run -local ", "job run -on local "}, isRun) {
+		if !slices.ContainsFunc([]string{" run ", "job run -local ", "job run -on local ", "job run -on local -resume "}, isRun) {
 			return fmt.Errorf("no later command runs %s", b.file)
 		}
 		return r.writeFile(i)

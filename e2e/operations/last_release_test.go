@@ -26,7 +26,9 @@ type breakingChange struct {
 }
 
 // breakingChanges lists every example of the last release that may fail. It must fail, and work with its replacement.
-var breakingChanges = []breakingChange{}
+var breakingChanges = []breakingChange{
+	{page: "upgrading.md", text: "max_level = 21", replacement: "max_level = 24", step: "Remove a `max_level` below 24, or set it to 24"},
+}
 
 // TestManualOfLastRelease: the examples of the last release's manual work with this binary, unless the changelog has an upgrade step.
 // It leaves a page to TestPages if today's manual has one with the same examples and the same setup.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
+	"github.com/sheaf-run/agent/e2e/rig/jobtest"
 )
 
 const chain = `
@@ -37,10 +38,12 @@ job "last" {
 // TestInputOfThisMachine: the run waited without a word about -on cluster.
 func TestInputOfThisMachine(t *testing.T) {
 	t.Parallel()
-	a, dir := harness.StartDev(t), t.TempDir()
+	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ClientSettings: jobtest.ExecOnly})
+	a, dir := c.Clients[0], t.TempDir()
 	file := filepath.Join(dir, "p.hcl")
+	harness.WriteFile(t, filepath.Join(dir, "in/a"), "a fish")
 	harness.WriteFile(t, file, `job "list" {
-  input "in" { source = "/usr/share/common-licenses" }
+  input "in" { source = "in" }
   shell = "ls in"
 }`)
 	if r := a.Run("job", "run", file, "-detach"); r.Code != 0 || !strings.Contains(r.Stderr, "add -on cluster") {

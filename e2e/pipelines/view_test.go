@@ -99,14 +99,15 @@ func TestLocalRunIsSuggested(t *testing.T) {
 	}
 }
 
-// TestOverwrittenFile: a task that changes its copy of a file is told that this is not kept, whatever the size.
+// TestOverwrittenFile: a task that changes its copy of a file is told that this is not kept, whatever the size. Unless its output
+// may be empty, it fails.
 func TestOverwrittenFile(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
 	p.write("sum.txt", "old\n")
 	p.write("p.hcl", `job "j" {
   shell = "echo j >> \"$RAN\"; echo new > sum.txt"
-  output "o" {}
+  output "o" { allow_empty = true }
 }`)
 	for _, want := range []string{"of j are not kept", "1 reused"} {
 		if got := p.run("state", 0, "run", "p.hcl"); !strings.Contains(got, want) {
@@ -114,4 +115,11 @@ func TestOverwrittenFile(t *testing.T) {
 		}
 	}
 	p.wantRan("in both runs", "j")
+	p.write("p.hcl", `job "j" {
+  shell = "echo new > sum.txt"
+  output "o" {}
+}`)
+	if got, want := p.run("state", 3, "run", "p.hcl"), "write to o/NAME instead"; !strings.Contains(got, want) {
+		t.Errorf("got\n%s\nwant %q", got, want)
+	}
 }

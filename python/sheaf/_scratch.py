@@ -78,7 +78,7 @@ class Scratch:
             file.writelines(parts)
         return f"{self.name}/{name}"
 
-    def write_task(self, sent: list[str], has_environment: bool, **task: Any) -> None:
+    def write_task(self, sent: list[str], has_environment: bool = False, **task: Any) -> None:
         """Writes the settings of the worker. sent has the paths of `with_`. With has_environment, workers have their own packages."""
         if self._in_place:
             path = [os.path.abspath(entry) for entry in sys.path if not has_environment or _is_own_code(entry, sent)]
