@@ -101,7 +101,10 @@ func (s *stager) stage(x *execution.Execution) {
 	create := func() {
 		space, restored, err := s.create(ctx, req, job.Task.Checkpoint)
 		for i := 0; i < maxDamagedCopies && errors.Is(err, stored.ErrDamaged); i++ { // now the other holder is read
-			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
+			damage := err
+			if space, restored, err = s.create(ctx, req, job.Task.Checkpoint); err != nil && !errors.Is(err, stored.ErrDamaged) {
+				err = fmt.Errorf("%s; then: %w", damage.Error(), err) // without that, a lost input would have no cause
+			}
 		}
 		if uplink.IsNoSpace(err) && s.cfg.Space.Reclaim(math.MaxInt64) > 0 {
 			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
