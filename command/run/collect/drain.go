@@ -10,12 +10,12 @@ import (
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
-// catchInterrupt makes the first Ctrl-C of a run with -done drain it.
-func (c *Collector) catchInterrupt(ctx context.Context) (restore func()) {
+// CatchInterrupt makes the first Ctrl-C of a run with -done drain it, until Follow returns.
+func (c *Collector) CatchInterrupt(ctx context.Context) {
 	if c.in.State.Done == nil {
-		return func() {}
+		return
 	}
-	return exit.DivertInterrupt(ctx, func() {
+	c.restoreInterrupt = exit.DivertInterrupt(ctx, func() {
 		c.wasInterrupted.Store(true)
 		c.requestDrain()
 		_ = wait.Sleep(c.held, time.Second) // from then on, the note is true

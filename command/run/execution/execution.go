@@ -30,6 +30,8 @@ type Inputs struct {
 	Checkpoints *checkpoint.Store
 	// OnReturn, if set, gets the name of each file that comes back from a task on copies.
 	OnReturn func(name string)
+	// OnSubmit, if set, is called just before the job is submitted. Its tasks may start long before anything follows them.
+	OnSubmit func()
 }
 
 // Run is one job on a target. Call its methods in this order.

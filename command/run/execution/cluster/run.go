@@ -213,6 +213,9 @@ func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow
 // submitAndFollow reports whether the cluster is known to have accepted the run.
 func (r *run) submitAndFollow(ctx context.Context, req api.SubmitRequest, follow execution.FollowFunc) (accepted bool, err error) {
 	e, id := r.executor, string(req.ID)
+	if r.in.OnSubmit != nil {
+		r.in.OnSubmit()
+	}
 	reply, err := e.conn.Submit(ctx, req)
 	if err != nil {
 		return false, err

@@ -29,7 +29,7 @@ func (m *machine) WhileOpen(_ context.Context, use func() error) error {
 func (m *machine) Concurrency() int { return localagent.Cores() / m.req.Tasks.Cores }
 
 func (m *machine) NewRun(in execution.Inputs) execution.Run {
-	r := &run{env: m.env, req: m.req, work: in.Work, out: in.Out, checkpoints: in.Checkpoints, done: in.State.Done}
+	r := &run{env: m.env, req: m.req, work: in.Work, out: in.Out, checkpoints: in.Checkpoints, done: in.State.Done, onSubmit: in.OnSubmit}
 	if m.req.Feed {
 		r.shared = &m.shared
 	}

@@ -28,6 +28,7 @@ type run struct {
 	out         *place.Out
 	checkpoints *checkpoint.Store
 	done        *donefile.File    // nil without -done
+	onSubmit    func()            // may be nil
 	conn        target.Connection // once the run has started its agent
 	shared      *sharedAgent      // nil if the run has its own agent
 }
@@ -92,6 +93,9 @@ func (r *run) executeOnNewAgent(ctx context.Context, job *sheaf.Job, follow exec
 func (r *run) submit(ctx context.Context, conn target.Connection, job *sheaf.Job) (api.SubmitReply, error) {
 	id := sheaf.NewRunID(job.Name)
 	r.work.URLs.Connect(ctx, conn.Client(), id)
+	if r.onSubmit != nil {
+		r.onSubmit()
+	}
 	reply, err := conn.Submit(ctx, api.SubmitRequest{ID: id, Job: *job})
 	if job.Split.Rows != nil {
 		job.Split.Rows.Packed = nil // the agent has its own copy, which is compressed
