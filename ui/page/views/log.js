@@ -93,7 +93,8 @@ export function openLog(run, partition, stderr, view) {
       drawTimer ||= window.setTimeout(draw, 100);
     }
     streamed = wanted;
-    if (mayFallBack && !printed && p.state === 'failed') selectStream('stdout'); // many programs print their errors there
+    const isSilent = !printed.replace(/^sheaf-shell: line \d+: the script stops here.*\n?/m, ''); // that line is not the task's own
+    if (mayFallBack && isSilent && p.state === 'failed') selectStream('stdout'); // many programs print their errors there
     return 0;
   });
 }
