@@ -54,7 +54,8 @@ func hasOtherGroup(mounts []loader.Mount) bool {
 	groups, _ := os.Getgroups() // then there are none
 	return slices.ContainsFunc(mounts, func(m loader.Mount) bool {
 		var st unix.Stat_t
-		return m.Source != m.Target && unix.Stat(m.Source, &st) == nil && int(st.Gid) != os.Getegid() && slices.Contains(groups, int(st.Gid))
+		return m.Source != m.Target && unix.Stat(m.Source, &st) == nil && int(st.Gid) != os.Getegid() &&
+			slices.Contains(groups, int(st.Gid))
 	})
 }
 

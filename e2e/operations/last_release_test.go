@@ -95,6 +95,7 @@ func checkPagesWithOwnTests(t *testing.T, release edition) {
 		blocks, _ := readPage(t, file)
 		for _, b := range blocks {
 			tested[[2]string{b.kind, b.text}] = true
+			tested[[2]string{b.kind, strings.ReplaceAll(b.text, "job run -on local -resume", "run")}] = true // see TestSamplesExample
 		}
 	}
 	for _, file := range release.pages(t) {

@@ -32,8 +32,12 @@ func TestSamplesExample(t *testing.T) {
 	p.write(home+".condarc", "channel_alias: file://"+channels+"\n")
 
 	readme := strings.Split(harness.ReadFile(t, p.dir, "README.md"), "```")
-	if got, want := p.script(strings.TrimPrefix(readme[1], "sh\n")), strings.TrimPrefix(readme[3], "text\n…\n"); got != want {
-		t.Errorf("got %q, want the README's %q", got, want)
+	commands, want := strings.TrimPrefix(readme[1], "sh\n"), strings.TrimPrefix(readme[3], "text\n…\n")
+	released := strings.ReplaceAll(commands, "job run -on local -resume", "run") // as in the manual of 0.10.0
+	for _, script := range []string{released + "rm -r result", commands} {
+		if got := p.script(script); got != want {
+			t.Errorf("%s: got %q, want the README's %q", script, got, want)
+		}
 	}
 	p.write("reduce.hcl", `job "sum" {
   conda = "env.yml"

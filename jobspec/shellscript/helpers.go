@@ -45,7 +45,8 @@ const (
 type helper struct{ name, bash, posix string }
 
 // failedDefinition excuses a closed pipe: its exit code, or any other if the substitution has lost its reader, which makes it readable.
-const failedDefinition = `_sheaf_failed() { set -- $? "$@"; [ $1 = 141 ] || { $3 && [ -p /dev/stdout ] && read -t 0 <&1; } 2>/dev/null || ` +
+const failedDefinition = `_sheaf_failed() { set -- $? "$@"; [ $1 = 141 ] || ` +
+	`{ $3 && [ -p /dev/stdout ] && read -t 0 <&1; } 2>/dev/null || ` +
 	`_sheaf_record $2 "exit code $1 in a substitution"; return $1; }; `
 
 // posixEarly lacks PIPESTATUS, so in a condition it gives the answer of a shell without pipefail.
