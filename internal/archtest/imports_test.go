@@ -110,7 +110,7 @@ var mayImport = map[string][]string{
 
 var everywhere = []string{"internal/wait", "internal/stall", "internal/testkit/needs",
 	"internal/filelock", "internal/netfs", "internal/testkit/seeded", "internal/testkit/inconclusive", "internal/inode",
-	"internal/textfile", "internal/tempfile", "internal/jsontext", "internal/procstat", "internal/durable"}
+	"internal/textfile", "internal/tempfile", "internal/jsontext", "internal/procstat", "internal/durable", "internal/fileversion"}
 
 type listed struct {
 	ImportPath string

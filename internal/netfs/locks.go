@@ -11,7 +11,7 @@ var globalLocks = memo[uint64, bool]{lifetime: mountLifetime}
 // HasGlobalLocks reports whether the lock of a regular file excludes all that use it: it is on a local disk, or the server has the lock.
 func HasGlobalLocks(f *os.File) bool {
 	info, err := f.Stat()
-	return err == nil && (!hasFile(f.Name(), info) || globalLocks.get(device(info), func() bool {
+	return err == nil && (!HasFile(f.Name(), info) || globalLocks.get(device(info), func() bool {
 		return hasServerLocks(describeMount(device(info)))
 	}))
 }

@@ -44,26 +44,29 @@ func (m *memo[K, V]) get(key K, compute func() V) V {
 const mountLifetime = 30 * time.Second
 
 var (
-	networkDevices = memo[uint64, bool]{lifetime: mountLifetime}
-	networkDirs    = memo[string, bool]{lifetime: mountLifetime}
+	deviceTypes = memo[uint64, uint32]{lifetime: mountLifetime}
+	networkDirs = memo[string, bool]{lifetime: mountLifetime}
 )
 
 // Has reports whether a directory, or the nearest one above it that exists, is on a network file system.
 func Has(dir string) bool {
 	return networkDirs.get(dir, func() bool {
 		if info, err := os.Stat(dir); err == nil {
-			return hasFile(dir, info)
+			return HasFile(dir, info)
 		}
 		return dir != filepath.Dir(dir) && Has(filepath.Dir(dir))
 	})
 }
 
-// hasFile is Has for a path with its attributes.
-func hasFile(path string, info fs.FileInfo) bool {
-	return networkDevices.get(device(info), func() bool {
+// HasFile is Has for a path with its attributes.
+func HasFile(path string, info fs.FileInfo) bool { return isNetworkType(Type(path, info)) }
+
+// Type returns the magic number of the file system that has a path. It is 0 on other systems than Linux.
+func Type(path string, info fs.FileInfo) uint32 {
+	return deviceTypes.get(device(info), func() uint32 {
 		if info.Mode().Type() == fs.ModeSymlink {
 			path = filepath.Dir(path)
 		}
-		return hasNetworkType(path)
+		return findType(path)
 	})
 }

@@ -16,7 +16,7 @@ var freshDirs = memo[string, bool]{lifetime: time.Second}
 // Lstat is like os.Lstat, but asks the server of a network file system. Otherwise a change on another machine stays hidden for a minute.
 func Lstat(path string) (fs.FileInfo, error) {
 	cached, err := os.Lstat(path)
-	if err == nil && !hasFile(path, cached) {
+	if err == nil && !HasFile(path, cached) {
 		return cached, nil
 	}
 	if _, isFresh := prefetched.Load(path); isFresh {
@@ -70,7 +70,7 @@ func Stat(path string) (fs.FileInfo, error) {
 	if err != nil || info.Mode().Type() != fs.ModeSymlink {
 		return info, err
 	}
-	if info, err = os.Stat(path); err == nil && !hasFile(path, info) {
+	if info, err = os.Stat(path); err == nil && !HasFile(path, info) {
 		return info, nil
 	}
 	if target, err := filepath.EvalSymlinks(path); err == nil {

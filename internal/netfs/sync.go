@@ -17,7 +17,7 @@ const Concurrency = 32
 // Sync returns the error of an earlier write to a regular file on a network file system, such as a full quota. Few programs check for
 // that when they close a file. It must run on the machine that has written.
 func Sync(f *os.File) error {
-	if info, _ := f.Stat(); info == nil || !info.Mode().IsRegular() || !hasFile(f.Name(), info) {
+	if info, _ := f.Stat(); info == nil || !info.Mode().IsRegular() || !HasFile(f.Name(), info) {
 		return nil
 	}
 	return syncOpen(f)

@@ -1,6 +1,7 @@
 package netfs
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,12 +18,29 @@ const lustreMagic, gpfsMagic, beegfsMagic, panfsMagic, wekaMagic = 0x0bd00bd0, 0
 var networkTypes = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC,
 	unix.AFS_SUPER_MAGIC, unix.V9FS_MAGIC, unix.FUSE_SUPER_MAGIC, lustreMagic, gpfsMagic, beegfsMagic, panfsMagic, wekaMagic}
 
-func hasNetworkType(path string) bool {
+func isNetworkType(magic uint32) bool { return slices.Contains(networkTypes, magic) }
+
+func findType(path string) uint32 {
 	var stat unix.Statfs_t
 	for unix.Statfs(path, &stat) != nil && path != filepath.Dir(path) { // it has just vanished
 		path = filepath.Dir(path)
 	}
-	return slices.Contains(networkTypes, uint32(stat.Type))
+	return uint32(stat.Type)
+}
+
+// MountPoint returns where the file system of a path is mounted.
+func MountPoint(path string) (dir string) {
+	path, _ = filepath.Abs(path)
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		path = resolved
+	}
+	mounts, _ := mountinfo.GetMounts(mountinfo.ParentsFilter(path)) // without /proc there are none
+	for _, m := range mounts {
+		if len(m.Mountpoint) > len(dir) && strings.HasPrefix(path+"/", strings.TrimSuffix(m.Mountpoint, "/")+"/") {
+			dir = m.Mountpoint
+		}
+	}
+	return cmp.Or(dir, filepath.Dir(path))
 }
 
 // networkNames are those types in the table of mounts, and autofs, which may mount one at any time.

@@ -6,10 +6,16 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"time"
 )
 
-func hasNetworkType(string) bool { return false }
+func isNetworkType(uint32) bool { return false }
+
+func findType(string) uint32 { return 0 }
+
+// MountPoint returns the directory of a path, which stands for its file system in messages.
+func MountPoint(path string) string { return filepath.Dir(path) }
 
 func device(fs.FileInfo) uint64 { return 0 }
 
