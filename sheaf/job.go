@@ -19,6 +19,7 @@ type Job struct {
 	Count       int               `json:"count,omitempty"`   // number of partitions without a split; default: 1
 	Timeout     Duration          `json:"timeout,omitempty"` // of the whole run
 	Reuse       bool              `json:"reuse,omitempty"`   // run only what has changed since earlier runs
+	ByTime      bool              `json:"by_time,omitempty"` // compare local files by size and modification time, and read none
 	Isolation   string            `json:"isolation"`         // IsolationPartition or IsolationRun
 	Backups     bool              `json:"backups"`           // a slow partition may get a second attempt, on another node
 	Copies      int               `json:"copies,omitempty"`  // on how many clients its results are kept, 1 or 2; default: 2

@@ -28,10 +28,11 @@ func tracedPaths(job *sheaf.Job, sources source.Config, clientDir string) *drive
 		task := nodefiles.Task{Task: &job.Task, Sources: sources}
 		scope := task.Scope(clientDir)
 		return &driverpb.Tracing{Reuse: true, Roots: toBytes(scope.Roots), Own: toBytes(scope.Own), Path: []byte(task.SearchPath()),
-			Connections: job.Meta[sheaf.DefaultReuseMeta] != ""}
+			Connections: job.Meta[sheaf.DefaultReuseMeta] != "", ByTime: job.ByTime}
 	}
 	if r := deps.FindRequest(job.Meta); r != nil {
-		return &driverpb.Tracing{Roots: toBytes(r.Roots), Own: toBytes(slices.Concat(r.Own, listedPaths(job, clientDir))), System: r.System}
+		return &driverpb.Tracing{Roots: toBytes(r.Roots), Own: toBytes(slices.Concat(r.Own, listedPaths(job, clientDir))), System: r.System,
+			ByTime: r.ByTime}
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 }
 
 // Check returns the first difference between the traces and the present files of a task, or the zero value.
-func (t *Traces) Check(task Task, clientDir string) (first deps.Difference, err error) {
+func (t *Traces) Check(task Task, clientDir string, byTime bool) (first deps.Difference, err error) {
 	never := func(string) bool { return false }
 	run := deps.Run{Tasks: t.tasks, Sets: t.sets, Writers: &t.writers, Scope: task.Scope(clientDir), IsItem: never, IsOutput: never,
 		Inline: task.args()}
@@ -65,7 +65,7 @@ func (t *Traces) Check(task Task, clientDir string) (first deps.Difference, err 
 			run.Inline = append(run.Inline, string(f.Data))
 		}
 	}
-	files := visibleFiles{Disk: deps.Disk{Path: task.SearchPath()}, resolver: deps.NewResolver(""),
+	files := visibleFiles{Disk: deps.Disk{Path: task.SearchPath(), ByTime: byTime}, resolver: deps.NewResolver(""),
 		hidden: task.hidden(clientDir), former: task.Sources.FormerDirs}
 	err = task.Sources.AsUser(func() error {
 		if differences := deps.Check(run, files).Differences; len(differences) > 0 {

@@ -42,7 +42,7 @@ func (n *Nodes) CheckTraces(ctx context.Context, req *wire.CheckTracesRequest) (
 			reply.Untraced = append(reply.Untraced, run)
 		}
 	}
-	difference, err := traces.Check(nodefiles.Task{Task: &job.Task, Sources: s.Sources.For(job.Namespace)}, s.Dir)
+	difference, err := traces.Check(nodefiles.Task{Task: &job.Task, Sources: s.Sources.For(job.Namespace)}, s.Dir, job.ByTime)
 	if err != nil {
 		return nil, toStatus(err)
 	}

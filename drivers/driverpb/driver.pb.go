@@ -920,13 +920,14 @@ func (x *Start) GetBackgroundTimeoutMs() int64 {
 // Tracing has the driver observe which files an execution uses. Its paths are absolute.
 type Tracing struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Roots         [][]byte               `protobuf:"bytes,1,rep,name=roots,proto3" json:"roots,omitempty"`              // they count even among the files of the operating system
-	Own           [][]byte               `protobuf:"bytes,2,rep,name=own,proto3" json:"own,omitempty"`                  // they never count
-	Copy          []byte                 `protobuf:"bytes,3,opt,name=copy,proto3" json:"copy,omitempty"`                // the directory with copies of the user's files, if the task works there
-	Reuse         bool                   `protobuf:"varint,4,opt,name=reuse,proto3" json:"reuse,omitempty"`             // it is a task of a job with reuse, whose own directory and mounts do not count
-	Path          []byte                 `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`                // with reuse: the PATH that a later comparison searches
-	System        bool                   `protobuf:"varint,6,opt,name=system,proto3" json:"system,omitempty"`           // the system files that the task reads count
-	Connections   bool                   `protobuf:"varint,7,opt,name=connections,proto3" json:"connections,omitempty"` // the trace notes a TCP connection
+	Roots         [][]byte               `protobuf:"bytes,1,rep,name=roots,proto3" json:"roots,omitempty"`                  // they count even among the files of the operating system
+	Own           [][]byte               `protobuf:"bytes,2,rep,name=own,proto3" json:"own,omitempty"`                      // they never count
+	Copy          []byte                 `protobuf:"bytes,3,opt,name=copy,proto3" json:"copy,omitempty"`                    // the directory with copies of the user's files, if the task works there
+	Reuse         bool                   `protobuf:"varint,4,opt,name=reuse,proto3" json:"reuse,omitempty"`                 // it is a task of a job with reuse, whose own directory and mounts do not count
+	Path          []byte                 `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`                    // with reuse: the PATH that a later comparison searches
+	System        bool                   `protobuf:"varint,6,opt,name=system,proto3" json:"system,omitempty"`               // the system files that the task reads count
+	Connections   bool                   `protobuf:"varint,7,opt,name=connections,proto3" json:"connections,omitempty"`     // the trace notes a TCP connection
+	ByTime        bool                   `protobuf:"varint,8,opt,name=by_time,json=byTime,proto3" json:"by_time,omitempty"` // the tracer reads no input
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1006,6 +1007,13 @@ func (x *Tracing) GetSystem() bool {
 func (x *Tracing) GetConnections() bool {
 	if x != nil {
 		return x.Connections
+	}
+	return false
+}
+
+func (x *Tracing) GetByTime() bool {
+	if x != nil {
+		return x.ByTime
 	}
 	return false
 }
@@ -2411,7 +2419,7 @@ const file_driver_proto_rawDesc = "" +
 	"\n" +
 	"oom_offset\x18\x1b \x01(\x05R\toomOffset\x12$\n" +
 	"\radministrator\x18\x1c \x01(\bR\radministrator\x122\n" +
-	"\x15background_timeout_ms\x18\x1d \x01(\x03R\x13backgroundTimeoutMs\"\xa9\x01\n" +
+	"\x15background_timeout_ms\x18\x1d \x01(\x03R\x13backgroundTimeoutMs\"\xc2\x01\n" +
 	"\aTracing\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12\x10\n" +
 	"\x03own\x18\x02 \x03(\fR\x03own\x12\x12\n" +
@@ -2419,7 +2427,8 @@ const file_driver_proto_rawDesc = "" +
 	"\x05reuse\x18\x04 \x01(\bR\x05reuse\x12\x12\n" +
 	"\x04path\x18\x05 \x01(\fR\x04path\x12\x16\n" +
 	"\x06system\x18\x06 \x01(\bR\x06system\x12 \n" +
-	"\vconnections\x18\a \x01(\bR\vconnections\"W\n" +
+	"\vconnections\x18\a \x01(\bR\vconnections\x12\x17\n" +
+	"\aby_time\x18\b \x01(\bR\x06byTime\"W\n" +
 	"\x03Cut\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
 	"\x05items\x18\x02 \x03(\fR\x05items\x12\x1c\n" +

@@ -101,7 +101,7 @@ func (t *tracing) settingsFor(start *driverpb.Start, dir string, env []string) t
 	s := trace.Settings{Run: start.GetHandle(), Dir: dir, Home: getenv(env, "HOME"), Temp: getenv(env, "TMPDIR"),
 		Path: getenv(env, "PATH"), OldDir: getenv(env, "OLDPWD"), User: start.GetUser(), Masked: t.place.masked, Mounted: t.place.mounted,
 		Roots: toStrings(request.GetRoots()), Own: append(toStrings(request.GetOwn()), t.place.own...),
-		System: request.GetSystem(), Connections: request.GetConnections()}
+		System: request.GetSystem(), Connections: request.GetConnections(), ByTime: request.GetByTime()}
 	if copies := string(request.GetCopy()); copies != "" {
 		s.Kind, s.Private, s.HostPrivate = trace.OnCopies, copies, copies
 		return s

@@ -32,7 +32,7 @@ func (r *recorder) noteContentUse(path string, e *entry, use deps.Use) {
 
 func (r *recorder) digestContent(path string, e *entry) {
 	if e.content.digest.Kind == deps.Absent && e.use&deps.Appended == 0 {
-		e.content.digest = r.stamp(path, deps.AsContent)
+		e.content.digest = r.stamp(path, deps.AsOutput)
 	}
 }
 
@@ -63,12 +63,8 @@ func (r *recorder) describeContent(path string, e *entry, a deps.Access) deps.Ac
 	if c.taken || c.updated && !(c.truncated && isLeft) { // HDF5 opens a file in that way just before it overwrites it
 		a.Use, a.Before = a.Use|deps.Used, e.beforeWrite
 	}
-	switch {
-	case c.digest.Kind == deps.Absent:
-	case a.Stamp.Kind == deps.File && c.digest.Content == a.Stamp.Content:
+	if c.digest.Kind == deps.File && a.Stamp.Kind == deps.File && c.digest.Content == a.Stamp.Content {
 		a.Use |= deps.Intact
-	case a.Stamp.Kind == deps.LargeFile && c.digest.Content == r.stamp(path, deps.AsContent).Content:
-		a.Use, a.Before = a.Use|deps.Intact, deps.Stamp{Kind: deps.SampledFile, Content: c.digest.Content}
 	}
 	return a
 }

@@ -17,13 +17,13 @@ type context struct {
 	aroundCopies []string // on copies, the directories of Settings.Own, which have those
 	openFiles    func() map[string]bool
 
-	withSystem, withConnections, hasLoader bool // see Settings
+	withSystem, withConnections, hasLoader, byTime bool // see Settings
 }
 
 func newContext(r *run, s Settings) (context, error) {
 	d, err := openDisk(s)
 	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, oldDir: s.OldDir,
-		hasLoader: s.HasLoader, withSystem: s.System, withConnections: s.Connections}
+		hasLoader: s.HasLoader, withSystem: s.System, withConnections: s.Connections, byTime: s.ByTime}
 	for _, dir := range filepath.SplitList(s.Path) {
 		c.searchDirs = append(c.searchDirs, filepath.Clean(dir))
 	}

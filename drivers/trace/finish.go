@@ -84,7 +84,7 @@ func (r *recorder) describe(path string, e *entry) (a deps.Access, counts bool) 
 	a.Use, a.Before, a.Stamp = a.Use|deps.Changed, e.first, now
 	isLog := e.use&deps.Appended != 0 && !r.isEmpty(path) // each task would read all of it
 	if !isLog && (r.kind != OnCopies || r.isPrivate(path)) {
-		a.Stamp = deps.Disk{Settled: true}.Take(r.hostPath(path), deps.AsOutput, e.first)
+		a.Stamp = deps.Disk{IsWritten: true}.Take(r.hostPath(path), deps.AsOutput, e.first)
 	}
 	return r.describeContent(path, e, a), true
 }

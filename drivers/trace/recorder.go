@@ -74,7 +74,7 @@ func (r *recorder) stamp(path string, method deps.Method) deps.Stamp {
 	if method == deps.AttributesOnly || r.kind == OnCopies && !r.isPrivate(path) { // on copies, the user's file of that path is compared
 		return r.attributes(path)
 	}
-	return r.run.stamp(r.hostPath(path), method)
+	return r.run.stamp(deps.Disk{ByTime: r.byTime, TrustWeak: true}, r.hostPath(path), method)
 }
 
 // noteGap notes that the trace is incomplete. The first cause that is worth a warning stays.

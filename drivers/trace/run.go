@@ -24,6 +24,8 @@ type run struct {
 
 	mu        sync.Mutex
 	stamps    map[string]deps.Stamp // so that a file is hashed once
+	stamping  map[string]bool       // see lockPath
+	stamped   sync.Cond
 	programs  map[programKey]program
 	snapshots map[string]snapshot
 	created   map[uint64]bool // hashes of the paths that tasks have created
@@ -39,8 +41,10 @@ type programKey struct {
 }
 
 func newRun(id string) *run {
-	return &run{id: id, stamps: map[string]deps.Stamp{}, programs: map[programKey]program{}, snapshots: map[string]snapshot{},
-		created: map[uint64]bool{}, met: map[uint64]bool{}, inputs: map[uint64]bool{}}
+	r := &run{id: id, stamps: map[string]deps.Stamp{}, programs: map[programKey]program{}, snapshots: map[string]snapshot{},
+		created: map[uint64]bool{}, met: map[uint64]bool{}, inputs: map[uint64]bool{}, stamping: map[string]bool{}}
+	r.stamped.L = &r.mu
+	return r
 }
 
 func store[K comparable, V any](cache map[K]V, key K, value V) {
@@ -51,17 +55,34 @@ func store[K comparable, V any](cache map[K]V, key K, value V) {
 }
 
 // stamp returns the present state of a path.
-func (r *run) stamp(path string, method deps.Method) deps.Stamp {
+func (r *run) stamp(disk deps.Disk, path string, method deps.Method) deps.Stamp {
+	defer r.lockPath(path)() // tasks that start together would each read a common input
 	r.mu.Lock()
 	known := r.stamps[path]
 	r.mu.Unlock()
-	now := deps.Disk{}.Take(path, method, known)
-	if now != known && now.Version != 0 && (now.Kind == deps.File || now.Kind == deps.SampledFile) {
+	now := disk.Take(path, method, known)
+	if now != known && now.Version != 0 && (now.Kind == deps.File || now.Kind == deps.KeyedFile) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		store(r.stamps, path, now)
 	}
 	return now
+}
+
+// lockPath returns once no other call has a path.
+func (r *run) lockPath(path string) (unlock func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for r.stamping[path] {
+		r.stamped.Wait()
+	}
+	r.stamping[path] = true
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.stamping, path)
+		r.stamped.Broadcast()
+	}
 }
 
 func (r *run) program(path string, stat *unix.Stat_t) program {

@@ -41,6 +41,8 @@ type Settings struct {
 	Kind   Kind
 	// System has the system files count that the task reads. Connections has its trace note a TCP connection.
 	System, Connections bool
+	// ByTime has no input read.
+	ByTime bool
 	// HasLoader says that the first program is not the task's, and only prepares the process for the second.
 	HasLoader bool
 	// Private is the directory that Sheaf has made for the task, or "". HostPrivate is its path outside the task's mounts.

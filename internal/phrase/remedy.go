@@ -20,6 +20,8 @@ const (
 	RemedyRerun           = "add -rerun"
 	RemedyAccept          = "add -accept"
 	RemedyRerunIsSet      = "-rerun is set"
+	RemedyByTime          = "add -by-time"
+	RemedyRedoNamesIt     = "-redo names it"
 )
 
 // remedyCodes are part of the protocol of -feed.
@@ -33,6 +35,8 @@ var remedyCodes = strings.NewReplacer(
 	RemedyRerun, "<<rerun>>",
 	RemedyAccept, "<<accept>>",
 	RemedyRerunIsSet, "<<rerun-is-set>>",
+	RemedyByTime, "<<by-time>>",
+	RemedyRedoNamesIt, "<<redo-names-it>>",
 	sheaf.MsgStillOpen, "<<still-open>>",
 )
 

@@ -18,12 +18,12 @@ _ADVICE = {"install-packages": "add python=True or conda=FILE",
            "print-or-write": "return the data, or write one file", "own-file": "give each call its own file",
            "no-resume": "change the key of resume", "no-trace": "add trace=False", "rerun": "add rerun=True",
            "accept": "add accept=True",
-           "rerun-is-set": "rerun=True is set",
+           "rerun-is-set": "rerun=True is set", "by-time": "add by_time=True", "redo-names-it": "redo= names it",
            "still-open": " after the call\nclose it before the function returns: use `with open(...)`, or contextlib.closing for a "
                          "database or a handler of logging"}
 _RENAMED = {"jobs": "j", "with_": "with", "variables": "var", "params": "param"}
 _COMMON = ("jobs", "cores", "gpus", "memory", "max_memory", "env", "with_", "ignore", "trace", "timeout", "retries", "interpreter",
-           "rate", "rerun", "accept")
+           "rate", "rerun", "accept", "redo", "by_time")
 _SET_UP = "set up in the __init__ of a class for sheaf.map, or in a function of a module with functools.cache that each call uses"
 # The keywords of concurrent.futures, multiprocessing and joblib.
 _REMEDIES = {"initializer": _SET_UP, "initargs": _SET_UP, "chunksize": "sheaf.map has batch_size=N",
@@ -79,9 +79,9 @@ def advice(text: str) -> str:
     """Returns a message with the remedies of Python in the place of those of the command line."""
     text = re.sub(r"<<([a-z-]+)>>", lambda code: _ADVICE.get(code[1], code[0]), text)
     text = re.sub(r"(?:(?<=to send them, add )|(?<=to send it, add ))(-with [^;]*)(?=;)", _shared_paths, text)
-    text = re.sub(r"add -ignore (?!PATH)(.+)", lambda match: f"add ignore={shlex.split(match[1])[0]!r}", text)
+    text = re.sub(r"add -(ignore|redo) (?!PATH|GLOB)(.+)", lambda match: f"add {match[1]}={shlex.split(match[2])[0]!r}", text)
     text = re.sub(r"(?<= with )-with\b(?! PATH| DIR)", "with_=", text)
-    return re.sub(r"(?<!\S)-(with|project|ignore) (PATH|DIR)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
+    return re.sub(r"(?<!\S)-(with|project|ignore|redo) (PATH|DIR|GLOB)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
 
 
 def _shared_paths(flags: re.Match[str]) -> str:

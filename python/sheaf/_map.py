@@ -65,6 +65,8 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
     resume:     a key. Items that have succeeded under it, with the same function and files, do not run again.
     rerun:      with resume, True runs finished items again.
     accept:     with resume, True counts finished items as up to date with the present function, files and variables.
+    redo:       with resume, a glob or several. The items that are matching paths run again.
+    by_time:    with resume, True compares files only by size and modification time.
     progress:   shows a progress bar; by default on a terminal and in a notebook.
     rate:       the most calls that begin in a time, retries included: "20/s", "100/m" or "500/h".
     quiet:      True hides the progress bar, and the line that counts resumed items.
@@ -85,6 +87,8 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
         raise TypeError(f'resume={resume!r}: write a key, such as "v1"')
     if resume is None and options.get("accept"):
         raise ValueError('accept=True needs a key, such as resume="v1"')
+    if resume is None and options.get("redo"):
+        raise ValueError('redo= needs a key, such as resume="v1"')
     if batch_size is None and options.get("timeout"):  # it limits a batch
         batch_size = 1
 

@@ -122,7 +122,7 @@ class Resumer:
         taken = {index: key for index, key in keys.items() if key in valid and states[index] == _NO_RESULT}
         if not accept and not earlier.outdated.isdisjoint(taken.values()):
             raise SheafError("some results are out of date, but their calls have edited files\n"
-                             "to keep the results as they are, add accept=True; to make the calls again, touch those files")
+                             "to keep the results as they are, add accept=True; to make the calls again, change the key of resume")
         records = ((calls.unique_name(index), calls.digests[index], earlier.get(valid[key])) for index, key in taken.items())
         self._store.rows |= self._store.put(records, ())
         for index, key in taken.items():

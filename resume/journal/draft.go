@@ -21,7 +21,7 @@ func (d *Draft) Create(dir string, head *Header) (err error) {
 		return err
 	}
 	d.out = bufio.NewWriterSize(d.file, bufferBytes)
-	if head.ByContent || head.IsMoved {
+	if head.IsPortable || head.IsMoved {
 		_, _ = d.out.WriteString(newestMagic)
 	} else {
 		_, _ = d.out.WriteString(magic)

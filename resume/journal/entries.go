@@ -19,8 +19,10 @@ type Header struct {
 
 	// Place is where the last run was, and so where the paths of all entries belong. It is zero in journals of 0.5.0 and before.
 	Place Place
-	// ByContent says that stamps have the attributes of the command's deps.Contents. IsMoved says that it has had another Place.
-	ByContent, IsMoved bool
+	// IsPortable says that others may read the journal, and that its files may be a clone. IsMoved says that it has had another Place.
+	IsPortable, IsMoved bool
+	// HasContents says that stamps have the attributes of the command's deps.Contents. Up to 0.10.0, only portable ones had.
+	HasContents bool
 }
 
 // Place has the directories of a run.
@@ -106,6 +108,12 @@ type TaskRecord struct {
 type Variables struct {
 	ID       uint64
 	Snapshot string // an envvar.Snapshot, as JSON
+}
+
+// SharedFile is a file that tasks read and share as writers, in its state at the end of a run.
+type SharedFile struct {
+	Path  string
+	Stamp stamp.Stamp // zero if the user has changed it, and has yet to say what follows
 }
 
 // StoredSet is a set that traces refer to.

@@ -25,7 +25,7 @@ import (
 // leave nothing worse than an incomplete last entry.
 const (
 	magic        = "sheaf journal 4\n"
-	newestMagic  = "sheaf journal 5\n" // if it is ByContent or IsMoved, which 0.5.0 would misread
+	newestMagic  = "sheaf journal 5\n" // if it is IsPortable or IsMoved, which 0.5.0 would misread
 	earlierMagic = "sheaf journal 3\n" // of 0.3.0 and 0.4.0, which would count held successes
 	frameBytes   = 12
 	bufferBytes  = 256 << 10
@@ -44,10 +44,13 @@ const (
 	kindBatches = 11 // unfinishedBatches
 	kindSet     = 13 // a storedSet. The kinds in between are those of 0.3.0, and are skipped
 
-	kindVariables = 12 // one of those, so that 0.9.0 skips it. variablesTag tells them apart
+	kindTagged = 12 // one of those, so that earlier releases skip it. A tag tells them apart
 )
 
-const variablesTag = "inherited variables\x00"
+const (
+	variablesTag  = "inherited variables\x00"
+	sharedFileTag = "shared file at the end\x00"
+)
 
 var (
 	errCorrupt = errors.New("its content is invalid")
@@ -172,19 +175,30 @@ func (*TaskRecord) kind() byte        { return kindSuccess }
 func (*endTime) kind() byte           { return kindEnd }
 func (*UnfinishedBatches) kind() byte { return kindBatches }
 func (*StoredSet) kind() byte         { return kindSet }
-func (*Variables) kind() byte         { return kindVariables }
+func (*Variables) kind() byte         { return kindTagged }
+func (*SharedFile) kind() byte        { return kindTagged }
 func (*obsolete) kind() byte          { return 0 }
 
 func (*obsolete) fields(*codec) {}
 
 func (b *UnfinishedBatches) fields(c *codec) { list(c, (*[]int64)(b), c.int) }
 
-func (v *Variables) fields(c *codec) {
+func (c *codec) tag(tag string) {
 	if c.decoding {
-		c.buf = c.buf[len(variablesTag):]
+		c.buf = c.buf[len(tag):]
 	} else {
-		c.buf = append(c.buf, variablesTag...)
+		c.buf = append(c.buf, tag...)
 	}
+}
+
+func (f *SharedFile) fields(c *codec) {
+	c.tag(sharedFileTag)
+	c.string(&f.Path)
+	c.stamp(&f.Stamp)
+}
+
+func (v *Variables) fields(c *codec) {
+	c.tag(variablesTag)
 	c.hash(&v.ID)
 	c.string(&v.Snapshot)
 }
@@ -213,7 +227,7 @@ func (h *Header) fields(c *codec) {
 	if c.atEnd() {
 		return
 	}
-	c.bools(&h.Traced, &h.KnowsOriginals, &h.ByContent, &h.IsMoved)
+	c.bools(&h.Traced, &h.KnowsOriginals, &h.IsPortable, &h.IsMoved, &h.HasContents)
 	for i := range h.Runs {
 		c.bool(&h.Runs[i].OnCopies)
 	}
@@ -378,9 +392,14 @@ func decodeEntry(body []byte) Entry {
 		e = new(UnfinishedBatches)
 	case kindSet:
 		e = new(StoredSet)
-	case kindVariables:
-		if e = new(obsolete); bytes.HasPrefix(body[1:], []byte(variablesTag)) {
+	case kindTagged:
+		switch {
+		case bytes.HasPrefix(body[1:], []byte(variablesTag)):
 			e = new(Variables)
+		case bytes.HasPrefix(body[1:], []byte(sharedFileTag)):
+			e = new(SharedFile)
+		default:
+			e = new(obsolete)
 		}
 	default:
 		if body[0] == 0 || body[0] > kindSet {

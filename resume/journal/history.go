@@ -30,6 +30,7 @@ type History struct {
 	Parts       map[string]*Part
 	Sets        deps.Sets
 	Variables   []*Variables
+	SharedFiles []*SharedFile
 	listed      map[uint64]bool // hashes of the paths in sets; see IsOnlyListed
 	StdoutBytes int64
 	Batches     UnfinishedBatches
@@ -73,6 +74,8 @@ func (h *History) Load(dir string) error {
 				h.Sets[e.ID] = e.Files
 			case *Variables:
 				h.Variables = append(h.Variables, e)
+			case *SharedFile:
+				h.SharedFiles = append(h.SharedFiles, e)
 			case *UnfinishedBatches:
 				h.Batches = *e
 			case *endTime:
@@ -194,7 +197,7 @@ func (h *History) ChangedDuringRun(path string) bool {
 	if err != nil {
 		return false
 	}
-	info = stamp.Contents().Peek(path, info)
+	info = stamp.Contents().Observe(path, info, deps.View{Peek: true})
 	changed := deps.ChangeTime(info)
 	return slices.ContainsFunc(h.Runs, func(p Period) bool {
 		return p.MayHaveWritten(changed) || p.MayHaveWritten(netfs.ModTime(info))

@@ -25,7 +25,7 @@ const (
 // Stamp is the state of some files. It is zero if none exists.
 type Stamp struct {
 	Visible uint64 // of sizes and modification times
-	Inode   uint64 // of inodes and change times; while both stay, so does the content. 0 if they are too recent to prove that
+	Inode   uint64 // of the recorded inodes and change times; while both stay, so does the content. 0 if they do not prove that
 	Content uint64
 }
 
@@ -38,7 +38,7 @@ type Set struct {
 	names   uint64 // a hash of the subdirectories, and of where links lead
 
 	options   Options
-	hasRecent bool // see deps.IsRecent
+	hasRecent bool // among the files that were only peeked at; see deps.IsRecent
 }
 
 // Options select the files of a set.
@@ -47,8 +47,8 @@ type Options struct {
 	Trees bool
 	// Skip reports whether a file below a directory does not count. It may be nil.
 	Skip func(path string) bool
-	// Peek adds no file to the Contents, which would read all of it.
-	Peek bool
+	// View is that of each file.
+	View deps.View
 	// Dir and FormerDir make the stamp that the files at and below Dir had at the other path.
 	Dir, FormerDir string
 }
@@ -98,7 +98,7 @@ func (o Options) Stat(paths ...string) Set {
 		case info.IsDir() && o.Trees:
 			s.addLink(path, target)
 			s.Stamp.Visible = deps.Mix(s.Stamp.Visible) // an empty directory exists too
-			s.Modes = deps.Mix(s.Modes, uint64(Contents().Observe(path, info).Mode()))
+			s.Modes = deps.Mix(s.Modes, uint64(Contents().Observe(path, info, o.View).Mode()))
 			s.addTree(path)
 		}
 	}
@@ -109,14 +109,14 @@ func (o Options) Stat(paths ...string) Set {
 }
 
 func (s *Set) add(path string, info fs.FileInfo) {
-	if s.options.Peek {
-		info = Contents().Peek(path, info)
-	} else {
-		info = Contents().Observe(path, info)
+	view := s.options.View
+	if view.IsWritten {
+		view.Digest = findPrefetched(path, info)
 	}
+	info = Contents().Observe(path, info, view)
 	number, changed := deps.InodeState(info)
 	inode := deps.Mix(number, uint64(changed))
-	changed, s.hasRecent = deps.ChangeTime(info), s.hasRecent || deps.IsRecent(info)
+	changed, s.hasRecent = deps.ChangeTime(info), s.hasRecent || view.Peek && deps.IsRecent(info)
 	s.Files, s.Changed = append(s.Files, File{path, info.Size(), info.ModTime().UnixNano(), inode, changed, 0}), max(s.Changed, changed)
 	s.Stamp.Visible = deps.Mix(s.Stamp.Visible, xxh3.HashString(s.name(path)), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
 	s.Stamp.Inode, s.Modes = deps.Mix(s.Stamp.Inode, inode), deps.Mix(s.Modes, uint64(info.Mode()))
@@ -138,11 +138,28 @@ func (s *Set) AddFile(path, target string, info fs.FileInfo) {
 	}
 }
 
-// Read returns the complete stamp of items or outputs. It reads large files only with whole, and none that are provably as in known.
+// Read returns the complete stamp of items or inputs. It reads large files only with whole, and none that are provably as in known. By
+// time it reads only with whole.
 func (s *Set) Read(known Stamp, whole bool) Stamp {
-	if whole {
+	switch {
+	case Contents().ByTime && (!whole || s.Stamp.Visible == known.Visible):
+		return s.byTime(known)
+	case whole:
 		return s.readUpTo(known, math.MaxInt64)
 	}
+	return s.ReadOutputs(known)
+}
+
+// byTime returns a stamp whose Content changes with the sizes and times.
+func (s *Set) byTime(known Stamp) Stamp {
+	if s.Stamp.Visible == known.Visible {
+		return known
+	}
+	return Stamp{Visible: s.Stamp.Visible, Inode: s.Stamp.Inode, Content: s.Stamp.Visible}
+}
+
+// ReadOutputs is like Read, but always has the digests of small files, which show whether the user has edited them.
+func (s *Set) ReadOutputs(known Stamp) Stamp {
 	isReadSince := func(f File) bool { return earlierHashedBytes < f.size && f.size <= deps.MaxHashedBytes }
 	if known.Content != 0 && slices.ContainsFunc(s.Files, isReadSince) {
 		if earlier := s.ReadAsEarlier(known); earlier.Content == known.Content {
@@ -152,11 +169,27 @@ func (s *Set) Read(known Stamp, whole bool) Stamp {
 	return s.readUpTo(known, deps.MaxHashedBytes)
 }
 
-// HasContent reports whether the set is one small file with the content of an earlier stamp. It only improves a message.
-func (s *Set) HasContent(known Stamp) bool {
-	const maxBytes = 1 << 20
-	return len(s.Files) == 1 && s.Files[0].size <= maxBytes && s.Read(Stamp{}, false).Content == known.Content
+// Complete has the digests of all files recorded, so that nothing but an edit changes their stamps.
+func (s *Set) Complete() {
+	for _, f := range s.Files {
+		_, _ = Contents().Digest(f.Path, f.size) // one that cannot be read counts by its attributes
+	}
 }
+
+// HasDigests reports whether a stamp that is not by time costs little: the set is a few small files, or they have been read.
+func (s *Set) HasDigests() bool {
+	const maxBytes = 1 << 20
+	var unread int64
+	for _, f := range s.Files {
+		if !Contents().HasDigest(f.Path) {
+			unread += f.size
+		}
+	}
+	return len(s.Files) > 0 && unread <= maxBytes && !Contents().ByTime
+}
+
+// IsLarge reports whether a command does not wait for the digest of a file.
+func (f *File) IsLarge() bool { return f.size > deps.MaxHashedBytes }
 
 // ReadAsEarlier returns the stamp that Read of 0.5.0 and before would.
 func (s *Set) ReadAsEarlier(known Stamp) Stamp { return s.readUpTo(known, earlierHashedBytes) }
@@ -165,7 +198,7 @@ func (s *Set) ReadAsEarlier(known Stamp) Stamp { return s.readUpTo(known, earlie
 func (s *Set) readUpTo(known Stamp, size int64) Stamp {
 	return s.read(known, func(f *File) (_ uint64, err error) {
 		if f.size <= size {
-			f.Digest, err = f.hash()
+			f.Digest, err = Contents().Digest(f.Path, f.size)
 			return f.Digest, err
 		}
 		return f.Inode, nil
@@ -175,17 +208,13 @@ func (s *Set) readUpTo(known Stamp, size int64) Stamp {
 // ReadInput is Read for what the whole command names, by the rules for the inputs of a trace. Files that are only in a directory that it
 // names count as probed.
 func (s *Set) ReadInput(known Stamp, probed bool) Stamp {
-	return s.read(known, func(f *File) (uint64, error) {
-		visible := deps.Mix(uint64(f.size), uint64(f.modified))
-		switch {
-		case probed && f.size > deps.MaxProbedBytes:
-			return visible, nil
-		case f.size > deps.MaxHashedBytes:
-			samples, err := deps.SampleFile(f.Path, f.size)
-			return deps.Mix(visible, samples), err
-		}
-		return deps.HashFile(f.Path, f.size)
-	})
+	switch {
+	case Contents().ByTime:
+		return s.byTime(known)
+	case probed:
+		return s.readUpTo(known, deps.MaxProbedBytes)
+	}
+	return s.readUpTo(known, deps.MaxHashedBytes)
 }
 
 func (s *Set) read(known Stamp, hash func(*File) (uint64, error)) Stamp {

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/sheaf/toolpath"
 	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // Change is the latest change of some files below the working directory.
@@ -39,8 +40,9 @@ func (c *Fallback) findChanges() changes {
 	var outputs []string // scripts that tasks seem to have written
 	var lastOutput Change
 	for path, info := range WalkProject(c.paths, c.modules) {
-		changed := deps.ChangeTime(observeScript(path, info))
-		mayBeOther := changed > last.other.time && !journal.AnyHas(c.history.Runs, changed) && !c.history.ByContent // all are new in a copy
+		isAdded := c.history.IsPortable && runpath.IsScript(path) // a clone may be older than the results
+		changed := deps.ChangeTime(stamp.Contents().Observe(path, info, deps.View{Peek: !isAdded}))
+		mayBeOther := changed > last.other.time && !journal.AnyHas(c.history.Runs, changed) && !c.history.IsPortable // all are new in a copy
 		if changed <= last.script.time && !mayBeOther {
 			continue
 		}
@@ -66,18 +68,13 @@ func (c *Fallback) findChanges() changes {
 	return last
 }
 
-// observeScript returns the recorded attributes of a script, and the real ones of any other file.
-func observeScript(path string, info fs.FileInfo) fs.FileInfo {
-	if contents := stamp.Contents(); contents != nil && runpath.IsScript(path) {
-		return contents.Observe(path, info)
-	}
-	return info
-}
-
 // ObserveScripts adds the scripts on which results without a trace depend to the contents.
 func ObserveScripts(p *runpath.Paths, modules []string) {
 	for path, info := range WalkProject(p, modules) {
-		observeScript(path, info)
+		mayBeScript := stamp.Contents().IsPortable || scriptscan.HasCodeExt(path) || info.Mode()&0o111 != 0 // it saves opening the others
+		if mayBeScript && runpath.IsScript(path) {
+			stamp.Contents().Observe(path, info, deps.View{})
+		}
 	}
 }
 

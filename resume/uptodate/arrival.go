@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/fileversion"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/sheaf"
@@ -53,20 +55,17 @@ func (e *Earlier) formerPlace() journal.Place {
 
 // arrive loads the record, translates a history of another place, and opens the contents.
 func (e *Earlier) arrive() (err error) {
-	if e.history.ByContent || e.opts.Fetch != nil {
-		if e.contents, err = deps.ReadContents(filepath.Join(e.dir, contentsFile)); err != nil {
-			return err
-		}
+	if e.contents, err = deps.ReadContents(filepath.Join(e.dir, contentsFile)); err != nil {
+		return err
 	}
+	e.contents.Comparison = deps.Comparison{ByTime: e.opts.ByTime, IsPortable: e.history.IsPortable || e.opts.Fetch != nil,
+		Context: e.opts.Context, Meter: e.newMeter()}
 	former, here := e.formerPlace(), e.place()
-	hasMoved := e.history.Exists() && (former.Dir != here.Dir || e.history.ByContent && !former.IsSame(here))
+	hasMoved := e.history.Exists() && (former.Dir != here.Dir || e.history.IsPortable && !former.IsSame(here))
 	if hasMoved || e.opts.Fetch != nil {
 		if err := e.arriveInDraft(hasMoved); err != nil {
 			return err
 		}
-	}
-	if e.contents == nil {
-		return nil
 	}
 	e.contents.Accept = e.opts.Accept
 	stamp.UseContents(e.contents)
@@ -76,13 +75,19 @@ func (e *Earlier) arrive() (err error) {
 	return e.contents.Open(filepath.Join(e.dir, contentsFile))
 }
 
+func (e *Earlier) newMeter() *fileversion.Meter {
+	return &fileversion.Meter{OnProgress: e.opts.OnWeakRead, OnSlow: func(cause string) {
+		e.opts.Warn(cause + "\nto compare only sizes and times, " + phrase.RemedyByTime)
+	}}
+}
+
 func (e *Earlier) arriveInDraft(hasMoved bool) (err error) {
 	if e.draft, err = os.MkdirTemp(e.dir, draftPrefix); err != nil {
 		return err
 	}
 	isFetched := false
 	if e.opts.Fetch != nil {
-		isIntact := e.history.Exists() && !e.isCorrupt && (!e.history.ByContent || !e.contents.IsEmpty())
+		isIntact := e.history.Exists() && !e.isCorrupt && (!e.history.IsPortable || !e.contents.IsEmpty())
 		if isFetched, err = e.opts.Fetch(e.opts.Context, e.draft, isIntact, e.importRecord); err != nil {
 			return err
 		}
@@ -112,7 +117,7 @@ func (e *Earlier) importRecord() error {
 	defer own.Close()
 	e.history = journal.History{}
 	err := e.history.Load(e.draft)
-	if h := &e.history; err == nil && (!h.ByContent || !h.KnowsOriginals || h.Place.Dir == "" || h.Generation < 0) {
+	if h := &e.history; err == nil && (!h.IsPortable || !h.KnowsOriginals || h.Place.Dir == "" || h.Generation < 0) {
 		err = errors.New("its header is invalid")
 	}
 	pins := map[uint64]bool{}
@@ -189,7 +194,7 @@ func finishArrival(dir string) error {
 	return nil
 }
 
-// Contents returns those of a command that is compared by content, or nil.
+// Contents returns those of the command.
 func (e *Earlier) Contents() *deps.Contents { return e.contents }
 
 // Release follows the Close of the Earlier and of its Recorder.

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // Command is what the result of every task depends on.
@@ -139,7 +140,7 @@ func (c *commandState) compareFiles() {
 
 // partOptions returns how the files of a part are found. Traced tasks may read little of a directory that the command names.
 func partOptions(role journal.Role, paths *runpath.Paths) stamp.Options {
-	return stamp.Options{Trees: role == journal.RoleWith, Skip: paths.IsIgnored, Peek: role == journal.RoleListed}
+	return stamp.Options{Trees: role == journal.RoleWith, Skip: paths.IsIgnored, View: deps.View{Peek: role == journal.RoleListed}}
 }
 
 // stampPart gives a part the stamp of its files, and reports whether they are as in an earlier part, by the method that has stamped that.
@@ -168,6 +169,8 @@ func (c *commandState) compareFile(old, now *journal.Part, changed int64) {
 	switch {
 	case e.writers.Has(e.paths.Resolve(path)) && !isEditedSince:
 	case mayBeOutput && now.Generated:
+	case !isNew && !e.history.HasContents && old.Stamp.Inode == 0 && old.Stamp.Visible == now.Stamp.Visible &&
+		changed <= e.history.LastRun().Start: // 0.10.0 has sampled files that were too recent for a key
 	case old.Written && old.Stamp == stamp.Stamp{}: // the run was killed, so nobody knows how tasks have left it
 	case mayBeOutput && isNew && e.history.ChangedDuringRun(path):
 		now.Generated = true
@@ -239,7 +242,7 @@ func (c *commandState) compareFlagVariables() {
 // isUnrecorded reports whether a variable of -env stays out of the journal, because others may read that and it is a credential.
 func isUnrecorded(name string) bool {
 	name, _, _ = strings.Cut(name, " ")
-	return stamp.Contents() != nil && envvar.IsUncompared(name)
+	return stamp.Contents().IsPortable && envvar.IsUncompared(name)
 }
 
 // compareSettings compares the variables that change the results of many programs, although no file of the user names them.
@@ -248,7 +251,7 @@ func (c *commandState) compareSettings() {
 	dirs := strings.NewReplacer(scope.Dir, "$PWD", cmp.Or(c.run.paths.Cwd, scope.Dir), "$PWD",
 		cmp.Or(strings.TrimSuffix(scope.Home, "/"), "$HOME"), "$HOME", cmp.Or(strings.TrimSuffix(os.Getenv("HOME"), "/"), "$HOME"), "$HOME")
 	settings := envvar.Overrides
-	if stamp.Contents() != nil {
+	if stamp.Contents().IsPortable {
 		settings = envvar.Settings
 	}
 	for _, s := range settings(c.run.words.getenv) {

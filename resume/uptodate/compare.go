@@ -126,8 +126,8 @@ func (c *comparer) revalidateOutputs(s *journal.TaskRecord) (reason string) {
 
 // compareOutputModes compares the executable bits of outputs that have just been stamped.
 func (c *comparer) compareOutputModes(s *journal.TaskRecord) (reason string) {
-	for i := 0; stamp.Contents() != nil && i < len(s.Outputs); i++ {
-		if path := c.run.out.label(s.Outputs[i]); stamp.Contents().HasOtherMode(path) && !c.run.isIgnoredOutput(s.Outputs[i]) {
+	for _, name := range s.Outputs {
+		if path := c.run.out.label(name); stamp.Contents().HasOtherMode(path) && !c.run.isIgnoredOutput(name) {
 			return fmt.Sprintf("%q changed", path)
 		}
 	}
@@ -137,10 +137,15 @@ func (c *comparer) compareOutputModes(s *journal.TaskRecord) (reason string) {
 // revalidateMember compares an item with its state after its task. It also sets m.otherModes.
 func (c *comparer) revalidateMember(s *journal.TaskRecord, t *deps.Trace, m *journal.Member, item int) (reason string) {
 	plan := c.run.plan
+	if c.run.redone[item] {
+		return phrase.RemedyRedoNamesIt
+	}
 	files := plan.statItem(item)
 	m.OtherModes = plan.Files && files.Modes != m.Modes
 	now, changed := m.Stamp, true
-	if files.Stamp.Visible == m.Stamp.Visible {
+	// The contents know a copy, unless it is older than they are. A set without files has only what is visible.
+	mayBeCopy := len(files.Files) > 0 && !c.run.opts.ByTime && (m.Modified || !c.earlier.history.HasContents)
+	if files.Stamp.Visible == m.Stamp.Visible || mayBeCopy || files.HasDigests() {
 		now = files.Read(m.Stamp, m.Modified)
 		changed = now.Content != m.Stamp.Content
 	}
@@ -148,13 +153,12 @@ func (c *comparer) revalidateMember(s *journal.TaskRecord, t *deps.Trace, m *jou
 		changed = c.originals.hasPinnedChanged(s, m, &files, changed)
 	}
 	changed = changed && !c.isEditedBySibling(s, m, &files)
-	if changed && !m.Modified && !m.Pinned && files.Stamp.Visible != m.Stamp.Visible && files.HasContent(m.Stamp) {
-		return fmt.Sprintf("the time of %q changed", plan.label(m.Name))
-	}
 	if changed || (m.OtherModes && !m.Modified && !m.Pinned) {
 		return fmt.Sprintf("%q changed", plan.label(m.Name))
 	}
-	m.Stamp = now
+	if m.Stamp = now; m.Pinned && !m.Modified || len(m.Dirs) > 0 { // 0.10.0 has not read them
+		completePin(m, &files)
+	}
 	if m.IsConsumed() || m.Pinned || !s.NeedsFallback(t) {
 		return ""
 	}

@@ -90,7 +90,7 @@ func (c *copies) submittedAccesses(a deps.Access) (list []deps.Access) {
 
 // outputStamp returns the state of a file whose writer has just finished.
 func outputStamp(name string) deps.Stamp {
-	return deps.Disk{Settled: true, Contents: stamp.Contents()}.Take(name, deps.AsOutput, deps.Stamp{})
+	return deps.Disk{IsWritten: true, Contents: stamp.Contents()}.Take(name, deps.AsOutput, deps.Stamp{})
 }
 
 // submittedStamp returns the state of the user's file at the submission. onNode is that of its copy.

@@ -15,7 +15,7 @@ import (
 
 // findDoubt returns an error if finished items may be out of date, and only the user can tell. Repeating them unasked would repeat their
 // effects. It precedes any change of the journal, so the next command asks again.
-func (c *comparer) findDoubt(verdict deps.Verdict) error {
+func (c *comparer) findDoubt(verdict deps.Verdict, editedShared []string) error {
 	if opts := c.run.opts; opts.Mode != Resume || opts.Accept || opts.Rerun || opts.DryRun {
 		return nil
 	}
@@ -23,6 +23,11 @@ func (c *comparer) findDoubt(verdict deps.Verdict) error {
 		return sheaf.Invalid.Errorf("%q is gone, and finished tasks have added to it", verdict.MissingParts[0]).
 			WithHintf("to get their part back, %s; to continue without it, %s; if the file never matters, add -ignore %s",
 				phrase.RemedyRerun, phrase.RemedyAccept, phrase.ShellQuote(verdict.MissingParts[0]))
+	}
+	if path := c.findReadByFinished(editedShared, verdict); path != "" {
+		return sheaf.Invalid.Errorf("%q has changed since the last run, and finished tasks have both read and written it", path).
+			WithHintf("if the change affects their results, %s; if not, %s; if the file never matters, add -ignore %s",
+				phrase.RemedyRerun, phrase.RemedyAccept, phrase.ShellQuote(runpath.EscapeGlob(path)))
 	}
 	if path := c.findUncompared(); path != "" {
 		return sheaf.Invalid.Errorf("%q has changed, and the finished items ran without a trace of what they read", path).

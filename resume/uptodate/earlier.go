@@ -46,6 +46,9 @@ type Options struct {
 	Bucket  Bucket // nil unless the outputs are objects
 	// With Resume, Accept counts finished items as up to date with the present files and variables. Rerun runs them all again.
 	Accept, Rerun bool
+	// Redo has globs of items that run again in any case. ByTime compares items and inputs only by size and modification time.
+	Redo   []string
+	ByTime bool
 	// Prune removes the outputs that a run from nothing would not write. Related has the journal directories of other commands on the
 	// same items, with the same directory of outputs. It may be nil.
 	Prune   bool
@@ -67,12 +70,14 @@ type Options struct {
 	Baseline *envvar.Snapshot
 	// Origin is that of the working directory, or "".
 	Origin string
-	// Fetch, if it is set, has files compared by their content. Unless the state is intact and knows the command's record, Fetch writes
+	// Fetch, if it is set, makes the state portable. Unless the state is intact and knows the command's record, Fetch writes
 	// the files of that to a directory, calls check, and reports true.
 	Fetch func(ctx context.Context, dir string, isIntact bool, check func() error) (bool, error)
-	// Context interrupts the reading of a copy's files, and OnRead gets how many have been read. Both may be nil.
-	Context context.Context
-	OnRead  func(count int)
+	// Context interrupts the reading of files. OnRead gets how many have been read, and OnWeakRead the bytes that weak keys have cost.
+	// All may be nil.
+	Context    context.Context
+	OnRead     func(count int)
+	OnWeakRead func(bytes int64)
 	// Order returns a function that compares these paths as globs do. If it is nil, bytes decide.
 	Order func(paths []string) func(a, b string) int
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
@@ -96,8 +101,8 @@ func (o *Options) warnAll(warnings []string) {
 type Earlier struct {
 	opts     *Options
 	dir      string
-	draft    string         // see arrive
-	contents *deps.Contents // nil unless files are compared by their content
+	draft    string // see arrive
+	contents *deps.Contents
 	paths    *runpath.Paths
 
 	history   journal.History

@@ -2,10 +2,12 @@ package uptodate
 
 import (
 	"fmt"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/ledger"
 	"github.com/sheaf-run/agent/resume/stamp"
@@ -31,11 +33,20 @@ const contentSuffix = "\x00content"
 
 // hashContent only samples a large file, which many tasks may update. A wrong match costs one needless copy.
 func hashContent(path string, size int64) uint64 {
-	hash := deps.HashFile
-	if size > deps.MaxHashedBytes {
-		hash = deps.SampleFile
+	f, err := fileversion.Open(path)
+	if err != nil { // no task can edit it
+		return deps.Mix(uint64(size), 0)
 	}
-	sum, _ := hash(path, size) // no task can edit a file that cannot be read
+	defer func() { _ = f.Close() }() // only read
+	parts := []io.Reader{io.LimitReader(f, size)}
+	if size > deps.MaxHashedBytes {
+		const samples, sampleBytes = 16, 64 << 10
+		parts = nil
+		for i := range int64(samples) {
+			parts = append(parts, io.NewSectionReader(f, (size-sampleBytes)*i/(samples-1), sampleBytes))
+		}
+	}
+	sum, _ := fileversion.DigestOf(io.MultiReader(parts...)) // likewise
 	return deps.Mix(uint64(size), sum)
 }
 
@@ -85,11 +96,11 @@ func (l *fileList) add(path string, info fs.FileInfo) {
 	l.paths, l.bytes = append(l.paths, path), l.bytes+info.Size()
 }
 
-// unsavedEdits has edited files that need a copy. touched are those with another time, by which the user may ask for a repetition.
+// unsavedEdits has edited files that need a copy. touched are those for whose repetition the user asks, with -redo or with another time.
 type unsavedEdits struct{ asLeft, touched fileList }
 
 // findUnsaved adds the files at and below root to found, and returns the links there. It forgets the files that have changed.
-func (l editLedger) findUnsaved(root string, found *unsavedEdits) (links []string) {
+func (l editLedger) findUnsaved(root string, isRedone bool, found *unsavedEdits) (links []string) {
 	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error { // returns no error
 		if err == nil && e.Type() == fs.ModeSymlink {
 			links = append(links, path)
@@ -100,6 +111,9 @@ func (l editLedger) findUnsaved(root string, found *unsavedEdits) (links []strin
 		}
 		switch info, err := stamp.Lstat(path); {
 		case err != nil, !info.Mode().IsRegular():
+		case isRedone && (l.matches(path, info) || l.matches(path+copySuffix, info)):
+			l.add(path, false)
+			found.touched.add(path, info)
 		case l.matches(path+copySuffix, info), // the user may have moved the copy back
 			l.matches(path, info) && l.Get(path)&savedBit == 0:
 			l.add(path, false)
@@ -123,6 +137,7 @@ type editSaver struct {
 	saved       map[string]bool // by each root that was visited: many rows may name one directory
 	count       int
 	unsaved     examples
+	withheld    redoList
 	unprotected examples // touched files that cannot be copied
 	firstErr    error
 }
@@ -142,6 +157,7 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 		}
 		for item := first; item < end; item++ {
 			states[item] = Withheld
+			s.withheld.addItem(plan, item)
 		}
 	}
 	warnings = s.copies.Report()
@@ -149,14 +165,10 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 		warnings = append(warnings, move.Reminders(".")...)
 	}
 	warnings = s.unprotected.appendTo(warnings, "tasks run again on %s that they have already edited, and that cannot be copied aside\n"+
-		"if you have not touched them for that, restore them from a backup", "file")
+		"if you did not mean that, restore them from a backup", "file")
 	if s.firstErr != nil {
-		hint := "touch those files"
-		if stamp.Contents() != nil {
-			hint = phrase.RemedyNoResume
-		}
 		warnings = s.unsaved.appendTo(warnings, "skipping the items of %s that tasks have edited, and that cannot be copied aside first\n"+
-			strings.ReplaceAll(s.firstErr.Error(), "%", "%%")+"; to repeat the items without a copy, "+hint, "file")
+			strings.ReplaceAll(s.firstErr.Error(), "%", "%%")+"; to repeat the items without a copy, "+s.withheld.redo(), "file")
 	}
 	return warnings
 }
@@ -164,8 +176,9 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 // saveUnit reports whether the items of a unit may run.
 func (s *editSaver) saveUnit(first, end int) bool {
 	var pending, roots []string
+	isRedone := false
 	for item := first; item < end; item++ {
-		pending = append(pending, s.editRoots(item)...)
+		pending, isRedone = append(pending, s.editRoots(item)...), isRedone || s.run.redone[item]
 	}
 	var found unsavedEdits
 	mayRun := true
@@ -176,7 +189,7 @@ func (s *editSaver) saveUnit(first, end int) bool {
 			continue
 		}
 		before := len(found.asLeft.paths)
-		links := s.edits.findUnsaved(root, &found)
+		links := s.edits.findUnsaved(root, isRedone, &found)
 		if s.saved[root] = true; len(found.asLeft.paths) > before {
 			roots = append(roots, root)
 		}

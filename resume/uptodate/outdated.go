@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
-	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
@@ -22,13 +22,9 @@ func (p *Progress) Err() error {
 		}
 		return nil
 	}
-	repeat := "touch those files"
-	if stamp.Contents() != nil {
-		repeat = "restore the originals of those files"
-	}
 	return errors.New(p.outdated.appendTo(nil,
 		"the results of %s are missing or out of date, but their tasks have edited files\n"+
-			"to keep the results as they are, add -accept; to run the tasks again, "+repeat, "item")[0])
+			"to keep the results as they are, "+phrase.RemedyAccept+"; to run the tasks again, "+p.outdated.redo(), "item")[0])
 }
 
 // leavesOutdated reports whether the pin of a success leaves its results missing or out of date. item is one of those that are done.
@@ -71,7 +67,7 @@ func (r *revision) forgetMissingOutputs(c *candidate) {
 	c.stale = ""
 	if slices.ContainsFunc(c.Outputs, r.run.isOutputGone) {
 		c.Outputs, c.Versions, c.Digests = slices.DeleteFunc(c.Outputs, r.run.isOutputGone), nil, nil
-		describeOutputs(r.run.out, c.TaskRecord)
+		describeOutputs(r.run.out, c.TaskRecord, deps.View{})
 	}
 	if c.decoded != nil {
 		c.decoded.Accesses = slices.DeleteFunc(c.decoded.Accesses, func(a deps.Access) bool {

@@ -25,7 +25,9 @@ func (p outputFiles) label(name string) string { return p.paths.OutputPath(name)
 
 func (p outputFiles) isItem(name string) bool { return p.paths.IsItem(p.paths.OutputPath(name)) }
 
-func (p outputFiles) stat(names []string) stamp.Set { return p.statWith(stamp.Options{}, names) }
+func (p outputFiles) stat(names []string, v deps.View) stamp.Set {
+	return p.statWith(stamp.Options{View: v}, names)
+}
 
 func (p outputFiles) statWith(options stamp.Options, names []string) stamp.Set {
 	paths := make([]string, len(names))

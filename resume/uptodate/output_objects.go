@@ -35,7 +35,7 @@ func (b outputObjects) remove(names []string) (kept []string, err error) {
 	return b.bucket.Delete(names)
 }
 
-func (b outputObjects) stat(names []string) stamp.Set {
+func (b outputObjects) stat(names []string, _ deps.View) stamp.Set {
 	var sum uint64
 	for _, name := range names {
 		if version := b.version(name); version != 0 {

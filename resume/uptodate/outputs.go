@@ -1,8 +1,10 @@
 package uptodate
 
 import (
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // outputStore has what came through {out}, by the names below -o.
@@ -12,7 +14,7 @@ type outputStore interface {
 	// version returns a hash of the state of an output that is cheap to find, or 0 if it is gone.
 	version(name string) uint64
 	// stat returns the outputs that exist.
-	stat(names []string) stamp.Set
+	stat(names []string, v deps.View) stamp.Set
 	isItem(name string) bool
 	// isFromRuns reports whether an output may have been written in one of some runs.
 	isFromRuns(name string, runs []journal.Period) bool
@@ -22,14 +24,14 @@ type outputStore interface {
 
 // stampOutputs returns the state of some outputs. It reads none that are provably as in known.
 func stampOutputs(out outputStore, names []string, known stamp.Stamp) stamp.Stamp {
-	set := out.stat(names)
-	return set.Read(known, false)
+	set := out.stat(names, deps.View{})
+	return set.ReadOutputs(known)
 }
 
-// describeOutputs notes the state of the outputs of a new success.
-func describeOutputs(out outputStore, s *journal.TaskRecord) {
-	set := out.stat(s.Outputs)
-	s.Written = set.Read(stamp.Stamp{}, false)
+// describeOutputs notes the state of the outputs of a success.
+func describeOutputs(out outputStore, s *journal.TaskRecord, v deps.View) {
+	set := out.stat(s.Outputs, v)
+	s.Written = set.ReadOutputs(stamp.Stamp{})
 	if len(s.Outputs) > 1 || len(set.Files) > 0 && isLink(set.Files[0].Path) { // the stamp of a link is lost with its target
 		s.Versions = outputVersions(out, s)
 	}
@@ -45,11 +47,13 @@ func describeOutputs(out outputStore, s *journal.TaskRecord) {
 	}
 }
 
-// digestOutput returns what describeOutputs would note as the digest of an output.
-func digestOutput(out outputStore, name string) uint64 {
-	s := journal.TaskRecord{Outputs: []string{name}}
-	describeOutputs(out, &s)
-	return s.Digest(0)
+// digestOutput returns what describeOutputs would note as the digest of an output. It reads the file in any case, because that is about
+// to be removed or replaced.
+func digestOutput(out outputStore, name string) (digest uint64) {
+	if files := out.stat([]string{name}, deps.View{}).Files; len(files) > 0 && !files[0].IsLarge() {
+		digest, _ = fileversion.Digest(files[0].Path, deps.MaxHashedBytes) // 0 proves nothing
+	}
+	return digest
 }
 
 // outputVersions returns the versions that the outputs of a success had after its task, or zeros if they are not known.
@@ -58,7 +62,7 @@ func outputVersions(out outputStore, s *journal.TaskRecord) []uint64 {
 		return s.Versions
 	}
 	versions := make([]uint64, len(s.Outputs))
-	if out.stat(s.Outputs).Stamp.Visible == s.Written.Visible {
+	if out.stat(s.Outputs, deps.View{}).Stamp.Visible == s.Written.Visible {
 		for i, name := range s.Outputs {
 			versions[i] = out.version(name)
 		}

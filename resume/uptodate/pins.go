@@ -115,6 +115,17 @@ func statPinnedDir(dir string) stamp.Set {
 	return stamp.Options{Trees: true, Skip: func(path string) bool { return deps.IsNoise(filepath.Base(path)) }}.Stat(dir)
 }
 
+// completePin records the digests of a pinned or edited item. Without them, its task would edit a copy of the files again.
+func completePin(m *journal.Member, files *stamp.Set) {
+	if !m.Modified && stamp.Contents().ByTime {
+		return
+	}
+	files.Complete()
+	for _, d := range m.Dirs {
+		new(statPinnedDir(d.Path)).Complete()
+	}
+}
+
 // hasPinnedChanged reports whether a pinned item has changed. files are its present ones, and differs says that their stamp is another.
 func (o *originals) hasPinnedChanged(s *journal.TaskRecord, m *journal.Member, files *stamp.Set, differs bool) bool {
 	haveDirsChanged := func() bool {
@@ -127,7 +138,6 @@ func (o *originals) hasPinnedChanged(s *journal.TaskRecord, m *journal.Member, f
 	case m.Modified:
 		return differs
 	}
-	// A row goes by size and time, because its large files count by their inodes, which chmod changes.
 	isByOtherRows := looksOther && !s.Held && !s.Unlisted && o.areAsTasksLeft(files.Files)
 	return looksOther && !isByOtherRows || haveDirsChanged()
 }

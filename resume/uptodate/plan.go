@@ -165,11 +165,13 @@ func (p *Plan) label(name string) string {
 }
 
 // statItem returns the present files of an item.
-func (p *Plan) statItem(item int) stamp.Set {
+func (p *Plan) statItem(item int) stamp.Set { return p.viewItem(item, deps.View{}) }
+
+func (p *Plan) viewItem(item int, v deps.View) stamp.Set {
 	if p.Objects {
 		return stamp.Versioned(p.Version(item))
 	}
-	return stamp.Stat(p.Paths(item), p.Files)
+	return stamp.Options{Trees: p.Files, View: v}.Stat(p.Paths(item)...)
 }
 
 // isOmitted reports whether an item that the list lacks is only left out of this run, so that its outputs are still good. Those of a row

@@ -34,7 +34,7 @@ type Progress struct {
 	stdout  *journal.StdoutStore
 	replays []replay // by item
 
-	outdated    examples // see Err
+	outdated    pinnedItems // see Err
 	isUnchanged bool
 	startsOver  bool
 	since       int64 // see journal.Header
@@ -84,7 +84,7 @@ func (p *Progress) WrittenEarlier(info fs.FileInfo) bool {
 // TraceRequest returns what the nodes need to trace the tasks.
 func (p *Progress) TraceRequest() deps.Request {
 	scope := p.run.paths.Scope
-	return deps.Request{Roots: scope.Roots, Own: scope.Own}
+	return deps.Request{Roots: scope.Roots, Own: scope.Own, ByTime: p.run.opts.ByTime}
 }
 
 // Batches returns the batches that have to run, and the number of all.

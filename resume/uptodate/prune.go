@@ -67,6 +67,8 @@ func (p *pruner) add(s *journal.TaskRecord, i int, version uint64, runs []journa
 func (p *pruner) mayBeMovedItem(s *journal.TaskRecord, path string) bool {
 	if info, err := stamp.Lstat(path); err != nil || !deps.IsCopy(info) {
 		return false
+	} else if p.run.opts.ByTime && info.Size() > deps.MaxHashedBytes { // not even its content is known
+		return true
 	}
 	if p.vanished == nil {
 		p.vanished = stamp.Contents().FindVanished()

@@ -104,6 +104,7 @@ func (r *relatedPruning) pruneRecord(dir string, h *journal.History) {
 	if readErr != nil || err != nil { // its own command reports that
 		return
 	}
+	contents.IsPortable = true
 	defer stamp.UseContents(stamp.Contents())
 	stamp.UseContents(contents)
 	r.pruner.doubtsAll = true

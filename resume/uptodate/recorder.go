@@ -35,9 +35,12 @@ type Recorder struct {
 	watched   []*journal.Part // see commandState
 	contents  *deps.Contents  // the command's own, even while -prune uses those of a record
 
-	keepsMissing bool  // see deps.Contents.Export
-	hasUntraced  bool  // a result that counts is compared without a trace
-	err          error // see Err
+	undecided    []string // shared files that the user has changed since finished tasks read them
+	stopSearch   func()   // see readLarge; may be nil
+	unread       int      // see Unread
+	keepsMissing bool     // see deps.Contents.Export
+	hasUntraced  bool     // the contents may lack the files of a result without a trace
+	err          error    // see Err
 }
 
 // newRecorder returns a recorder whose journal and stdout are not open yet.
@@ -72,14 +75,20 @@ func (r *Recorder) Close() {
 	r.traces.warnOverwritten()
 	r.watchFiles(true)
 	r.observeUntraced()
+	shared := r.stampShared()
 	r.originals.flush()
+	isRecorded := r.log.IsOpen()
+	r.log.Append(shared...)
 	r.log.End(now)
 	r.stdout.Close()
+	if isRecorded {
+		r.awaitContents()
+	}
 }
 
 // observeUntraced adds the files on which results without a trace depend to the contents.
 func (r *Recorder) observeUntraced() {
-	if !r.hasUntraced || stamp.Contents() == nil || !r.log.IsOpen() {
+	if !r.hasUntraced || !r.log.IsOpen() || r.run.opts.Mode == All && !r.contents.IsPortable { // a plain run does not walk the project
 		return
 	}
 	untraced.ObserveScripts(r.run.paths, r.run.opts.Command.Modules)
@@ -170,12 +179,9 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	pinned := r.noteOriginals(result.Units, trace) // before the items are cut from the trace
 	for item := range plan.items(result.Units) {
 		dirs, isPinned := pinned[item]
-		m, overtaken := r.newMember(item, &result, trace, isPinned)
+		m, overtaken := r.newMember(item, &result, trace, dirs, isPinned)
 		if overtaken {
 			return func() {}
-		}
-		if !m.IsConsumed() {
-			m.Dirs, m.Pinned = dirs, isPinned
 		}
 		isEditedFile := m.IsEdited() && (m.Pinned || plan.OnCopies || !result.isTraced()) && !runpath.IsDir(m.Name)
 		if isEditedFile {
@@ -191,6 +197,7 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	}
 	if trace != nil {
 		s.Trace, s.Reason = trace.Encode(), r.checkAppends(trace)
+		r.traces.shared.Add(trace.Accesses)
 		r.traces.truncations.Add(trace, time.Unix(0, netfs.FromLocal(result.Started)), result.Duration)
 	} else {
 		r.products.Needed = true
@@ -205,7 +212,7 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 			"would change it again", s.Members[0].Name).WithHint("write only to {out}, or name an -o below the working directory")
 	}
 	return func() {
-		describeOutputs(out, s)
+		describeOutputs(out, s, deps.View{IsWritten: true})
 		r.outputs.addSuccess(s)
 		r.watchFiles(false)
 		r.originals.flush()
@@ -301,9 +308,11 @@ func (r *Recorder) RecordCalls(units []int32, t *deps.Trace, started time.Time, 
 
 // newMember returns the state of an item after its task, and cuts its files from the local trace, which may be nil. overtaken means that
 // the task ran on copies, and that the user has changed their originals since.
-func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace, isPinned bool) (m journal.Member, overtaken bool) {
+func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace, dirs []journal.PinnedDir, isPinned bool) (
+	m journal.Member, overtaken bool,
+) {
 	plan := r.run.plan
-	files := plan.statItem(item)
+	files := plan.viewItem(item, deps.View{IsSuspect: plan.Files && !result.isTraced() && !plan.OnCopies})
 	m = journal.Member{Name: plan.Name(item), Repeat: r.run.repeats[int32(item)], Modes: files.Modes, Modified: result.Edited}
 	if result.isTraced() && !plan.OnCopies {
 		r.traces.addServerOutputs(trace, item, result)
@@ -326,10 +335,11 @@ func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace, isPinn
 	}
 	m.Emptied = m.Modified && r.wasEmptied(m.Name, result.isTraced())
 	m.Stamp = files.Read(stamp.Stamp{}, m.Modified)
-	if m.Modified || isPinned { // without their digests, the task would edit a copy of them again
-		for _, f := range files.Files {
-			stamp.Contents().Complete(f.Path)
-		}
+	if !m.IsConsumed() {
+		m.Dirs, m.Pinned = dirs, isPinned
+	}
+	if m.Modified || isPinned {
+		completePin(&m, &files)
 	}
 	return m, false
 }

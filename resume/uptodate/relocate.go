@@ -32,11 +32,10 @@ func (e *Earlier) relocate(isFetched bool) error {
 	r.mentions = newMentionCheck(e, r.from, r.to)
 	defer r.mentions.close()
 	h.VisitAll(nil, r.survey)
-	if e.contents != nil {
-		if !r.from.IsSame(r.to) {
-			e.contents.AddNames(r.newNames)
-		}
-		stamp.UseContents(e.contents)
+	if !r.from.IsSame(r.to) {
+		e.contents.AddNames(r.newNames)
+	}
+	if stamp.UseContents(e.contents); e.contents.IsPortable {
 		if err := e.contents.ObserveAll(e.opts.Context, r.mentions.inspector(), e.opts.OnRead); err != nil {
 			return err
 		}
@@ -52,6 +51,10 @@ func (e *Earlier) relocate(isFetched bool) error {
 				entry.Files = r.move.Accesses(r.withoutOutDirs(entry.Files))
 			}
 			put(entry)
+		case *journal.SharedFile:
+			if !filepath.IsAbs(entry.Path) || r.from.IsSame(r.to) {
+				put(entry)
+			}
 		case *journal.TaskRecord:
 			r.translateSuccess(entry, isFetched)
 			put(entry)
@@ -59,7 +62,7 @@ func (e *Earlier) relocate(isFetched bool) error {
 			put(entry)
 		}
 	})
-	if err == nil && e.contents != nil {
+	if err == nil {
 		err = e.contents.WriteFile(name)
 	}
 	return cmp.Or(err, e.opts.Context.Err())
@@ -160,7 +163,7 @@ func (r *relocation) hasWrittenItems(s *journal.TaskRecord, t *deps.Trace) bool 
 func (r *relocation) restampOutputs(s *journal.TaskRecord) {
 	out := outputFiles{paths: r.earlier.paths}
 	asFormer := out.statWith(stamp.Options{Dir: r.to.Out, FormerDir: r.from.Out}, s.Outputs)
-	if asFormer.Read(s.Written, false).Content == s.Written.Content {
+	if asFormer.ReadOutputs(s.Written).Content == s.Written.Content {
 		s.Written = stampOutputs(out, s.Outputs, stamp.Stamp{})
 	}
 }
@@ -178,7 +181,7 @@ func (r *relocation) protectLinkedOutputs(s *journal.TaskRecord) {
 // compareShared finds a shared file that lacks what a task has added to it, as in a second checkout. t may be nil.
 func (r *relocation) compareShared(t *deps.Trace) (reason string) {
 	contents, scope := r.earlier.contents, r.earlier.paths.Scope
-	for i := 0; t != nil && contents != nil && i < len(t.Accesses); i++ {
+	for i := 0; t != nil && contents.IsPortable && i < len(t.Accesses); i++ {
 		a := t.Accesses[i]
 		if !a.IsWritten() || !a.Stamp.Kind.IsFile() || r.writers.Role(a, scope) != deps.SharedRole {
 			continue

@@ -27,7 +27,8 @@ type findings struct {
 	reusesUntraced bool
 	untracedSince  int64 // the start of the oldest result without a trace that counts, or 0
 
-	held, twice    examples // items that their tasks have changed, and that do not and do run again
+	held           pinnedItems // that their tasks have changed, and that do not run again
+	twice          examples    // those that do
 	cannotRunAgain examples
 	staleStdout    examples
 }
@@ -57,14 +58,21 @@ func (f *findings) noteRepeated(m *journal.Member) {
 	}
 }
 
-// notePinned notes an item that would run again if its task had not changed it. It names a file, because touching a directory does nothing.
-func (f *findings) notePinned(to *examples, m *journal.Member, item int) {
+// pinnedItems has a file of each item, and the remedy that repeats them.
+type pinnedItems struct {
+	examples
+	redoList
+}
+
+// notePinned notes an item that would run again if its task had not changed it.
+func (f *findings) notePinned(to *pinnedItems, m *journal.Member, item int) {
 	files := f.run.plan.statItem(item).Files
 	if len(m.Dirs) > 0 {
 		files = statPinnedDir(m.Dirs[0].Path).Files
 	}
 	if len(files) > 0 {
 		to.add(files[0].Path)
+		to.addItem(f.run.plan, item)
 	} else {
 		f.cannotRunAgain.add(m.Name)
 	}
@@ -91,11 +99,7 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 	w := missing.appendTo(f.warnings, "cannot find %s that finished tasks have added to\n"+
 		"to get their part back, "+phrase.RemedyRerun, "file")
 	w = f.cannotRunAgain.appendTo(w, "cannot repeat %s that tasks deleted or emptied", "item")
-	hint := "touch these files or " + phrase.RemedyNoResume
-	if c.earlier.contents != nil {
-		hint = phrase.RemedyNoResume
-	}
-	w = f.held.appendTo(w, "not repeating %s already changed by a task\nto repeat them anyway, "+hint, "item")
+	w = f.held.appendTo(w, "not repeating %s already changed by a task\nto repeat them anyway, "+f.held.redo(), "item")
 	w = f.twice.appendTo(w, "repeating %s already changed by a task", "item")
 	w = f.staleStdout.appendTo(w, "stdout has old results of items that have since changed or left their batch; "+
 		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")

@@ -171,6 +171,9 @@ func (c *candidate) isCutAgain(hasOtherParts bool) bool {
 // because nothing would show what the next attempt has done to that.
 func (r *revision) hold(c *candidate) (held bool) {
 	t, scope := c.decoded, r.run.paths.Scope
+	if slices.ContainsFunc(c.items, func(item int) bool { return r.run.redone[item] }) { // an interruption leaves it unfinished
+		return false
+	}
 	if !r.run.opts.holdsSuccesses() || t == nil || t.Warning() != "" || c.Continued || c.ConsumedItems() {
 		return false
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
-	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/resume/untraced"
 	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/userfiles/deps"
@@ -119,7 +118,11 @@ func (w *rewrite) carryTrace(s *journal.TaskRecord, t *deps.Trace) {
 		files, known := w.earlier.history.Sets[id]
 		if known && traces.markStored(id) {
 			w.put(&journal.StoredSet{ID: id, Files: files})
+			traces.shared.Add(files)
 		}
+	}
+	if !s.Held {
+		traces.shared.Add(t.Accesses)
 	}
 	if !s.Unlisted && !s.Held {
 		traces.truncations.Add(t, time.Unix(0, s.Run), 0)
@@ -153,7 +156,7 @@ func (w *rewrite) keepUnlisted(s *journal.TaskRecord, t *deps.Trace) {
 		w.unlisted++
 		s.Stdout, s.Unlisted = stdout.Adopt(s.Stdout), true
 		w.recorder.recorded.add(s)
-		if mustNotRepeat && stamp.Contents() != nil { // a copy needs the digests of its files, even if they are away for now
+		if mustNotRepeat { // a copy needs the digests of its files, even if they are away for now
 			w.recorder.keepsMissing = true
 			for _, m := range s.Members {
 				statMember(&m, w.run.plan.Files)

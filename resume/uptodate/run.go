@@ -25,6 +25,7 @@ type run struct {
 	pruneErr  error
 	plan      *Plan
 	repeats   map[int32]int64 // member.Repeat by item, where it is not 0
+	redone    map[int]bool    // the items of Redo
 	started   int64           // like all times in the journal, by the reference clock of package netfs
 	unclocked map[int]uint64  // see measureClocks
 }

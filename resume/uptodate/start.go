@@ -21,6 +21,10 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	if e.opts.Prune && plan.Items == 0 && h.Exists() { // the program that lists them may have failed
 		return nil, nil, sheaf.Invalid.New("-prune: there are no items").WithHint("correct the list, or remove the outputs yourself")
 	}
+	var err error
+	if r.redone, err = findRedone(e.opts.Redo, &plan); err != nil {
+		return nil, nil, err
+	}
 	r.measureClocks()
 	list := newItemList(r, e)
 	r.repeats = list.repeats()
@@ -34,7 +38,8 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	c := newComparer(r, e, list, command)
 	p.startsOver = e.opts.Mode == All || e.opts.Rerun || !h.Exists() || command.change.all != "" || c.hasStaleCheckpoints()
 	verdict := c.checkTraces()
-	if err := c.findDoubt(verdict); err != nil {
+	edited := c.findEditedShared()
+	if err := cmp.Or(e.opts.Context.Err(), c.findDoubt(verdict, edited)); err != nil {
 		return nil, nil, err
 	}
 
@@ -47,17 +52,18 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	rec.products.Follow(e.fallback)
 	p.stdout = rec.stdout
 	head := nextHeader(h, p, command.change)
-	head.Place, head.ByContent = r.place, e.contents != nil
+	head.Place, head.IsPortable = r.place, e.contents.IsPortable
 	next, err := beginRewrite(c, rec, head, p.states, slices.Concat(command.parts, command.ignored))
 	if err == nil {
 		v := &revision{run: r, earlier: e, list: list, compare: c, next: next, progress: p, found: found, resized: command.resized}
 		v.reviseAll(verdict)
-		rec.hasUntraced = found.reusesUntraced
+		rec.hasUntraced = found.reusesUntraced && (e.contents.IsPortable || !h.HasContents)
+		rec.undecided = slices.DeleteFunc(edited, func(path string) bool { return e.opts.Accept || !rec.traces.shared.IsRead(path) })
 		found.report(p.states, c, verdict)
 		p.isUnchanged = h.Exists() && p.finished == h.Finished && !e.opts.Accept && !slices.Contains(p.states, Pending) &&
 			len(command.change.keys) == 0
-		h.Close() // Windows cannot replace an open file
-		if err = e.contents.Flush(); err == nil {
+		h.Close()                                                               // Windows cannot replace an open file
+		if err = cmp.Or(e.opts.Context.Err(), e.contents.Flush()); err == nil { // an interrupted read makes a file look changed
 			err = next.commit()
 		}
 		e.contents.Begin(r.started)
@@ -65,6 +71,9 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	if err != nil {
 		rec.stdout.Close()
 		return nil, nil, fmt.Errorf("write the state of the run: %w", err)
+	}
+	if e.opts.Mode != All && !e.opts.DryRun {
+		rec.readLarge(p.states)
 	}
 	p.reasons = found.reasons
 	return p, rec, nil
@@ -88,5 +97,6 @@ func nextHeader(h *journal.History, p *Progress, change commandChange) journal.H
 		IsMoved:    h.IsMoved,
 
 		KnowsOriginals: true,
+		HasContents:    true,
 	}
 }

@@ -27,6 +27,7 @@ type traceStore struct {
 	opened      map[uint64]bool   // hashes of the paths that the stored sets have opened
 	programs    map[string]string // the results of LookPath
 	truncations deps.Truncations
+	shared      deps.SharedReads
 	aborted     bool // the tracer has killed a task
 }
 
@@ -54,6 +55,7 @@ func (s *traceStore) storeSets(t *deps.Trace, sets deps.Sets) {
 		if carried && s.markStored(s.storedID(id)) {
 			local := s.localAccesses(files)
 			s.inputs[s.storedID(id)] = local
+			s.shared.Add(local)
 			s.log.Append(&journal.StoredSet{ID: s.storedID(id), Files: local})
 			for _, a := range files {
 				if isOpened(a) {
@@ -133,8 +135,8 @@ func (s *traceStore) localAccesses(list []deps.Access) (local []deps.Access) {
 			if s.run.plan.Remote && a.Stamp.Mode != 0 { // the task may have had another user
 				a.Stamp.Mode = deps.Disk{}.Take(a.Path, deps.AttributesOnly, deps.Stamp{}).Mode
 			}
-			if contents := stamp.Contents(); contents != nil && s.run.paths.Scope.Counts(a.Path, a.Use) { // it reads the file
-				a = contents.Translate(a)
+			if s.run.paths.Scope.Counts(a.Path, a.Use) {
+				a = stamp.Contents().Translate(a)
 			}
 			local = append(local, a)
 		}
@@ -175,7 +177,11 @@ func (s *traceStore) cutItem(t *deps.Trace, item string) (written, isKnown bool)
 		}
 		now := disk.Stamp(a.Path, a.Stamp)
 		hasContent := a.Use&deps.Appended == 0 || !a.IsWritten()
-		if hasContent && (now.Kind != a.Stamp.Kind || now.Content != a.Stamp.Content) {
+		if hasContent && (now.Kind != a.Stamp.Kind || now.Content != a.Stamp.Content && now.Kind != deps.KeyedFile) {
+			return false
+		}
+		if now.Kind == deps.KeyedFile && now.Version != a.Stamp.Version {
+			new(stamp.StatFile(a.Path)).Complete() // if its task links it or sets its mode, the next run can tell that from an edit
 			return false
 		}
 		isScratchFile := a.IsTemporary() && !slices.Contains(roots, a.Path) // within an item that is a directory

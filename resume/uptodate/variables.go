@@ -48,7 +48,7 @@ func newVariables(r *run, h *journal.History) *variables {
 		name, _, _ := strings.Cut(assignment, "=")
 		return envvar.IsExempt(name)
 	})
-	isPortable := stamp.Contents() != nil // others read the journal
+	isPortable := stamp.Contents().IsPortable // others read the journal
 	v.add(0, nil, r.opts.Baseline, environ)
 	for _, entry := range h.Variables {
 		snapshot := new(envvar.Snapshot)

@@ -95,9 +95,6 @@ func (r *Restamper) restamp(a Access) Access {
 	case a.change() == ChangedByOne, a.Use&Intact != 0:
 		a.Stamp = r.disk.Take(a.Path, AsOutput, a.Stamp)
 	}
-	if a.Use&Intact != 0 && a.Stamp.Kind == LargeFile {
-		a.Before.Content = r.disk.Take(a.Path, AsContent, Stamp{}).Content
-	}
 	return a
 }
 

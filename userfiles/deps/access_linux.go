@@ -1,13 +1,6 @@
 package deps
 
-import (
-	"syscall"
-
-	"golang.org/x/sys/unix"
-)
-
-// noPoll saves the system calls with which Go detects that it cannot poll a file.
-const noPoll = syscall.O_NONBLOCK
+import "golang.org/x/sys/unix"
 
 // mayAccess reports whether this thread may read or enter a path.
 func mayAccess(path string, access uint32) bool {

@@ -71,7 +71,7 @@ type Run struct {
 	Scope   *Scope
 	// Accept leaves only the differences that new stamps would not mend: outputs that are gone, or will be written again.
 	Accept bool
-	// Contents are those of the Files, or nil. With them, the directory may be a clone without the untracked files.
+	// Contents are those of the Files, or nil. If they are portable, the directory may be a clone without the untracked files.
 	Contents *Contents
 	// Inline has texts that may be Python code of all tasks, although their traces lack them.
 	Inline []string
@@ -162,8 +162,9 @@ type checker struct {
 
 // stampKey has the Kind of a recorded stamp, which selects the method.
 type stampKey struct {
-	path string
-	kind Kind
+	path    string
+	kind    Kind
+	version uint64 // of a KeyedFile, which the result may have
 }
 
 // reader is a task that has read an output of another.
@@ -225,10 +226,8 @@ func (c *checker) compareSet(id SetID) *setState {
 func (c *checker) compareAccesses(task Task, list []Access) Difference {
 	for _, a := range list {
 		w := c.Writers.find(a.Path)
-		role, isOwn := c.findRole(task, a, w), a.change() != Unchanged
-		if role == InputRole {
-			a, isOwn = a.asInput(), false
-		}
+		role := c.findRole(task, a, w)
+		isOwn := role != InputRole && a.change() != Unchanged
 		wasCommitted := !isOwn && w.change == ChangedByOne && int(w.task) == task.Number // since the task saw it
 		if role != InputRole && role != OutputRole || wasCommitted {
 			continue
@@ -290,7 +289,10 @@ func (c *checker) stamp(a Access) Stamp {
 	if !a.Stamp.Kind.IsFile() { // any file differs, so it need not be read
 		a.Stamp = Stamp{Kind: UnreadFile}
 	}
-	key := stampKey{a.Path, a.Stamp.Kind}
+	key := stampKey{path: a.Path, kind: a.Stamp.Kind}
+	if a.Stamp.Kind == KeyedFile {
+		key.version = a.Stamp.Version
+	}
 	now, known := c.stamps[key]
 	if known {
 		return now

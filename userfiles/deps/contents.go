@@ -1,24 +1,27 @@
 package deps
 
 import (
+	"context"
 	"io/fs"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
 )
 
-// Contents makes all stamps of a command depend on whole contents, and on no time or inode. For each path it has a digest of the file, and
-// the attributes that the file had when it was first seen. While the digest is the same, Observe reports those attributes. So a copy looks
-// like its original to every rule, and no rule needs a second form.
+// Contents makes the stamps of a command depend on what files contain. For each path it has the attributes that the file had when it got
+// its content, and Observe reports those until package fileversion finds another. So a copy looks like its original to every rule, an
+// edit never does, and no rule needs a second form.
 //
-// Its methods may be called concurrently. A nil value reports the real attributes.
+// Its methods may be called concurrently.
 type Contents struct {
-	// Accept has files with another executable bit count as they are now.
-	Accept bool
+	Comparison
 
 	mu      sync.Mutex
 	files   map[string]*content
@@ -26,18 +29,36 @@ type Contents struct {
 	started int64 // when tasks began to run, or 0
 	changed bool  // in what Export writes
 
-	log    contentsLog
-	hasher backgroundHasher
+	log        contentsLog
+	due, large fileversion.Reader // see queue
+	reads      singleflight.Group
+}
+
+// Comparison has the settings of a command. They are set before the first use.
+type Comparison struct {
+	// Accept has files with another executable bit count as they are now.
+	Accept bool
+	// ByTime is that of a [fileversion.Policy].
+	ByTime bool
+	// IsPortable has all files read, because a copy keeps nothing else.
+	IsPortable bool
+	// Context interrupts the reading before the tasks, which makes files look changed. Both it and Meter may be nil.
+	Context context.Context
+	Meter   *fileversion.Meter
 }
 
 // content is what is known about a path.
 type content struct {
 	recorded attributes
 	digest   uint64 // 0 until the file has been read
-	// actual is the version of the file on this machine that is known to have this content, or 0. actualTime is its SizeAndTime.
+	// actual is the key of the file on this machine that is known to have this content, or 0. actualTime is its SizeAndTime.
 	actual, actualTime uint64
 
-	isSeen, isQueued bool     // in this run
+	// The rest is about this run.
+	isSeen, isQueued bool
+	isFirst          bool     // the path was not known
+	isWritten        bool     // by a task
+	wasReadAgain     bool     // while tasks ran
 	hasOtherMode     bool     // when it was last seen
 	previous         *content // the one that this run has replaced first
 }
@@ -63,7 +84,9 @@ func newAttributes(info fs.FileInfo) attributes {
 func (a attributes) sizeAndTime() uint64 { return Mix(uint64(a.size), uint64(a.modified)) }
 
 // version is that of a Stamp.
-func (a attributes) version() uint64 { return Mix(a.sizeAndTime(), a.inode, uint64(a.changed)) }
+func (a attributes) version() uint64 {
+	return fileversion.State{Size: a.size, Modified: a.modified, Changed: a.changed, Inode: a.inode}.Key()
+}
 
 func (a attributes) isExecutable() bool { return a.mode&0o111 != 0 }
 
@@ -93,48 +116,54 @@ func IsCopy(info fs.FileInfo) bool {
 
 // Begin notes that tasks run from now on. What they write gets its real attributes, even if it has the old content.
 func (c *Contents) Begin(started int64) {
-	if c != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.started, c.Accept = started, false
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.started, c.Accept, c.Context = started, false, nil
+}
+
+// context returns that of a read. c.mu is held.
+func (c *Contents) context() context.Context {
+	if c.Context == nil {
+		return context.Background()
 	}
+	return c.Context
 }
 
-// Observe returns the recorded attributes of a regular file or a directory, given its real ones. It has a new file read in the background.
-func (c *Contents) Observe(path string, info fs.FileInfo) fs.FileInfo {
-	return c.observe(path, info, true, nil)
+// View says what the caller of Observe knows about a file.
+type View struct {
+	// Peek leaves a path that is not known so.
+	Peek bool
+	// IsWritten says that a task has written the file, and has exited.
+	IsWritten bool
+	// IsSuspect says that a task may have written it unseen, so that a weak key proves nothing.
+	IsSuspect bool
+	// Digest is that of the file, if the caller has read it.
+	Digest uint64
+
+	isSettled bool
+	inspect   Inspector
 }
 
-// Peek is like Observe, but leaves a path that is not known so.
-func (c *Contents) Peek(path string, info fs.FileInfo) fs.FileInfo {
-	return c.observe(path, info, false, nil)
-}
-
-func contentKey(path string) string {
-	if strings.Contains(path, "..") { // it may follow a link
-		return path
-	}
-	return filepath.ToSlash(filepath.Clean(path))
-}
-
-func (c *Contents) observe(path string, info fs.FileInfo, adds bool, inspect Inspector) fs.FileInfo {
-	if c == nil || IsCopy(info) || !info.Mode().IsRegular() && !info.IsDir() {
+// Observe returns the recorded attributes of a regular file or a directory, given its real ones. It reads a file only to compare it with
+// the recorded content. A new one is read in the background, or by Digest.
+func (c *Contents) Observe(path string, info fs.FileInfo, v View) fs.FileInfo {
+	if IsCopy(info) || !info.Mode().IsRegular() && !info.IsDir() {
 		return info
 	}
 	path, now := contentKey(path), newAttributes(info)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.files[path]
-	if e == nil && !adds {
+	switch {
+	case e == nil && v.Peek:
 		return info
+	case !info.IsDir():
+		e = c.reconcile(path, info, v)
+	case e == nil || e.digest != dirDigest:
+		e = &content{recorded: now, digest: dirDigest}
+		c.replace(path, e)
 	}
-	if e == nil || e.actual != now.version() {
-		e = c.reconcile(path, info, inspect)
-	}
-	if e.isSeen = true; e.digest == 0 && !e.isQueued {
-		e.isQueued = true
-		c.hasher.add(c, path)
-	}
+	e.isSeen = true
 	shown := e.recorded
 	if e.hasOtherMode = shown.isExecutable() != now.isExecutable(); e.hasOtherMode {
 		if shown.mode = now.mode; c.Accept {
@@ -148,51 +177,23 @@ func (c *Contents) observe(path string, info fs.FileInfo, adds bool, inspect Ins
 	return &recordedInfo{info, shown}
 }
 
-// reconcile returns the content of a path whose version is not known. c.mu is held, except while it reads the file.
-func (c *Contents) reconcile(path string, info fs.FileInfo, inspect Inspector) *content {
-	now := newAttributes(info)
-	old, isByTask := c.files[path], c.started != 0 && !info.IsDir() && ChangeTime(info) > c.started
-	looksSame := old != nil && old.recorded.sizeAndTime() == now.sizeAndTime()
-	isUnwritten := looksSame || old != nil && old.actualTime == now.sizeAndTime() // as after chmod
-	var digest uint64
-	switch {
-	case now.mode.IsDir():
-		digest = dirDigest
-	case old == nil, old.recorded.size != now.size, isByTask && !isUnwritten:
-	case old.recorded == now: // another user of this directory has recorded it
-		digest = old.digest
-	case old.digest != 0:
-		c.mu.Unlock()
-		digest = readDigest(path, now, !isByTask, inspect)
-		c.mu.Lock()
-		if e := c.files[path]; e.actual == now.version() { // another call was faster
-			return e
-		} else if digest == 0 { // it may be the same once it can be read
-			return &content{recorded: now, isQueued: true}
-		}
+func contentKey(path string) string {
+	if strings.Contains(path, "..") { // it may follow a link
+		return path
 	}
-	if old != nil && digest == old.digest && (digest != 0 && !isByTask || old.recorded == now) {
-		old.actual, old.actualTime = now.version(), now.sizeAndTime()
-		c.store(path, old, false)
-		return old
-	}
-	e := &content{recorded: now, digest: digest, actual: now.version(), actualTime: now.sizeAndTime()}
-	if !now.mode.IsDir() {
-		e.recorded.changed = now.changed + max(0, c.arrived-ChangeTime(info)) // for the results that have arrived, it has changed only then
-	}
-	if old != nil {
+	return filepath.ToSlash(filepath.Clean(path))
+}
+
+// replace gives a path another content. c.mu is held.
+func (c *Contents) replace(path string, e *content) {
+	old := c.files[path]
+	if e.isFirst = old == nil; old != nil {
 		if e.previous = old.previous; e.previous == nil {
 			e.previous = old
-		}
-		if looksSame && old.digest != 0 && digest != old.digest { // the stamp of a large file would not show it
-			e.recorded.modified++
-		} else if isUnwritten && digest == old.digest {
-			e.recorded.modified = old.recorded.modified
 		}
 	}
 	c.files[path] = e
 	c.store(path, e, true)
-	return e
 }
 
 // store notes a change of a content. isExported says that it concerns other machines too. c.mu is held.
@@ -201,44 +202,53 @@ func (c *Contents) store(path string, e *content, isExported bool) {
 	c.log.add(path, e)
 }
 
-// HasOtherMode reports whether a file has gained or lost its executable bit since it got its content.
-func (c *Contents) HasOtherMode(path string) bool {
-	if c == nil {
-		return false
-	}
+// find returns a copy of the content of a path, which is zero if there is none.
+func (c *Contents) find(path string) content {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.files[contentKey(path)]
-	return e != nil && e.hasOtherMode
+	if e := c.files[contentKey(path)]; e != nil {
+		return *e
+	}
+	return content{}
 }
 
-// Translate gives the stamp of a traced access the recorded attributes. That of a file which has changed since stays, and differs.
+// HasOtherMode reports whether a file has gained or lost its executable bit since it got its content. c may be nil.
+func (c *Contents) HasOtherMode(path string) bool { return c != nil && c.find(path).hasOtherMode }
+
+// HasDigest reports whether a file has been read.
+func (c *Contents) HasDigest(path string) bool { return c.find(path).digest != 0 }
+
+// Translate gives the stamp of a traced access the recorded attributes, and adopts its digest. That of a file which has changed since
+// stays, and differs.
 func (c *Contents) Translate(a Access) Access {
-	if c == nil || !a.Stamp.Kind.IsFile() {
+	if !a.Stamp.Kind.IsFile() {
 		return a
 	}
 	info, err := netfs.Lstat(a.Path)
-	if err != nil {
+	if err != nil || !info.Mode().IsRegular() {
 		return a
 	}
-	recorded := c.Observe(a.Path, info)
-	if !IsCopy(recorded) || newAttributes(info).version() != a.Stamp.Version {
-		return a
+	s, known := &a.Stamp, c.find(a.Path)
+	isCurrent := newAttributes(info).version() == s.Version
+	v := View{Peek: s.Kind == UnreadFile && !c.IsPortable, IsWritten: a.IsWritten(), isSettled: isCurrent && s.Kind != UnreadFile}
+	if isCurrent && s.Kind == File && s.Content != s.Version { // otherwise it was unreadable
+		v.Digest = s.Content
 	}
-	version := newAttributes(recorded).version()
-	if a.Stamp.Kind == File {
-		a.Stamp.Version = version
-	} else if now := (Disk{Contents: c}).Stamp(a.Path, Stamp{Kind: a.Stamp.Kind}); now.Version == version {
-		a.Stamp.Content, a.Stamp.Version = now.Content, version
+	recorded := newAttributes(c.Observe(a.Path, info, v))
+	if !isCurrent {
+		if s.Version == 0 || known.actual != s.Version {
+			return a
+		}
+		recorded = known.recorded
+	}
+	if s.Version = recorded.version(); s.Kind != File {
+		s.Content = recorded.sizeAndTime()
 	}
 	return a
 }
 
 // SizeAndTimeBefore returns the recorded [SizeAndTime] of the UnreadFile that a task has found before it changed it.
 func (c *Contents) SizeAndTimeBefore(a Access) uint64 {
-	if c == nil {
-		return a.Before.Content
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for e := c.files[a.Path]; e != nil; e = e.previous {
@@ -255,13 +265,11 @@ func (c *Contents) HasOnlyGrown(path string) bool {
 	if err != nil {
 		return false
 	}
-	c.Observe(path, info)
-	c.mu.Lock()
-	e := c.files[contentKey(path)]
-	c.mu.Unlock()
-	if e == nil || e.previous == nil {
+	c.Observe(path, info, View{})
+	before := c.find(path).previous
+	if before == nil {
 		return true
 	}
-	digest, err := HashFile(path, e.previous.recorded.size)
-	return err == nil && digest == e.previous.digest
+	digest, err := fileversion.Digest(path, before.recorded.size)
+	return err == nil && digest == before.digest
 }

@@ -1,11 +1,13 @@
 package deps
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"io/fs"
 	"maps"
 	"os"
+	"runtime"
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/durable"
@@ -44,6 +46,9 @@ func appendContent(b []byte, path string, e *content) []byte {
 	return binary.LittleEndian.AppendUint32(b, uint32(a.mode))
 }
 
+// NewContents returns contents that know no file.
+func NewContents() *Contents { return &Contents{files: map[string]*content{}} }
+
 // DecodeContents returns stored contents, and the size of their valid part. Empty data has none.
 func DecodeContents(data []byte) (c *Contents, valid int) {
 	c = &Contents{files: make(map[string]*content, len(data)/(2*contentBytes))}
@@ -75,7 +80,7 @@ func ReadContents(path string) (*Contents, error) {
 		return nil, err
 	}
 	c, valid := DecodeContents(data)
-	if c.hasher.isClosed = true; valid < len(data) || valid == 0 {
+	if valid < len(data) || valid == 0 {
 		c.log.records = -1
 	}
 	return c, nil
@@ -87,7 +92,10 @@ func ImportContents(data []byte, own *Contents) (*Contents, error) {
 	if valid < len(data) {
 		return nil, errInvalidContents
 	}
-	c.arrived, c.hasher.isClosed, c.log.records = netfs.Now(), true, -1
+	c.arrived, c.log.records = netfs.Now(), -1
+	if own != nil {
+		c.Comparison = own.Comparison
+	}
 	for path, e := range c.files {
 		e.actual, e.actualTime = 0, 0
 		if own != nil && own.files[path] != nil && e.digest != 0 && own.files[path].digest == e.digest {
@@ -134,18 +142,14 @@ func (c *Contents) Open(path string) (err error) {
 	if c.log.records < 0 || c.log.records > 2*len(c.files) { // its end is torn, or most of it is obsolete
 		err = c.WriteFile(path)
 	}
-	c.log.path, c.hasher.isClosed = path, false
-	for _, e := range c.files {
-		e.isQueued = false
-	}
+	c.log.path = path
+	c.due.Read, c.due.Concurrency, c.large.Read = c.readLater, runtime.GOMAXPROCS(0), c.readLater
+	c.due.Start()
 	return err
 }
 
 // Flush stores the changes. It must precede the storing of stamps that depend on them.
 func (c *Contents) Flush() error {
-	if c == nil {
-		return nil
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.log.pending) == 0 {
@@ -164,13 +168,37 @@ func (c *Contents) Flush() error {
 
 // Close ends the reading in the background, and calls Flush.
 func (c *Contents) Close() error {
-	if c == nil {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	c.due.Stop(ended)
+	c.large.Stop(ended)
+	return c.Flush()
+}
+
+// maxUnseen is how many more paths than it has seen a run keeps without asking whether they exist.
+const maxUnseen = 10_000
+
+// Compact forgets the files that are gone, if they may be most. Await must have returned.
+func (c *Contents) Compact() error {
+	c.mu.Lock()
+	var unseen []string
+	for path, e := range c.files {
+		if !e.isSeen {
+			unseen = append(unseen, path)
+		}
+	}
+	seen := len(c.files) - len(unseen)
+	c.mu.Unlock()
+	if len(unseen) <= seen+maxUnseen {
 		return nil
 	}
+	gone := slices.DeleteFunc(unseen, exists)
 	c.mu.Lock()
-	c.hasher.queue, c.hasher.isClosed = nil, true
+	for _, path := range gone {
+		delete(c.files, path)
+	}
 	c.mu.Unlock()
-	return c.Flush()
+	return c.WriteFile(c.log.path)
 }
 
 // HasChanged reports whether Export would return something new.

@@ -20,7 +20,7 @@ func (c *Contents) FindVanished() *Vanished {
 	c.mu.Unlock()
 	v := &Vanished{contents: c, digests: map[uint64]bool{}, paths: map[string]bool{}}
 	for _, path := range slices.DeleteFunc(paths, exists) {
-		digest := c.digestOf(path)
+		digest := c.find(path).digest
 		if digest == 0 {
 			continue
 		}
@@ -31,17 +31,8 @@ func (c *Contents) FindVanished() *Vanished {
 	return v
 }
 
-func (c *Contents) digestOf(path string) uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if e := c.files[contentKey(path)]; e != nil {
-		return e.digest
-	}
-	return 0
-}
-
 // Knows reports whether one of the files was at or below a path.
 func (v *Vanished) Knows(path string) bool { return v.paths[contentKey(path)] }
 
 // HadBytesOf reports whether one of them had the content of an observed file.
-func (v *Vanished) HadBytesOf(path string) bool { return v.digests[v.contents.digestOf(path)] }
+func (v *Vanished) HadBytesOf(path string) bool { return v.digests[v.contents.find(path).digest] }

@@ -1,6 +1,8 @@
 package deps
 
 import (
+	"cmp"
+	"context"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -9,6 +11,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/internal/fileversion"
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
 )
 
@@ -16,10 +20,12 @@ import (
 type Disk struct {
 	Dir  string // the working directory, without links; "" keeps all paths absolute
 	Path string // the value of PATH
-	// Settled says that the last writer of the files has just exited, so that no second write follows within a fine tick.
-	Settled bool
-	// Contents may be nil.
+	// IsWritten is that of a [View].
+	IsWritten bool
+	// Contents are those of a command. Without them, a stamp is compared with the file itself, and the next two fields apply.
 	Contents *Contents
+	// These are those of a [fileversion.Policy].
+	ByTime, TrustWeak bool
 }
 
 // Method says how much of a file a stamp covers.
@@ -31,7 +37,6 @@ const (
 	AsInput
 	AsProbed
 	AttributesOnly // such a stamp always has a Version, so that it shows whether a task changes the file
-	AsContent      // its Content shows whether the bytes have stayed, whatever the times
 )
 
 // InputMethod returns the method for a path that a task has used, but not changed.
@@ -42,53 +47,73 @@ func InputMethod(use Use) Method {
 	return AsProbed
 }
 
-// kind returns the kind that the method gives a file.
-func (m Method) kind(size int64) Kind {
+// kind returns the kind that a method gives a file.
+func (d Disk) kind(m Method, size int64) Kind {
+	byTime := d.ByTime || d.Contents != nil && d.Contents.ByTime
 	switch {
-	case m == AttributesOnly, m == AsProbed && size > MaxProbedBytes:
+	case m == AttributesOnly, m == AsProbed && (size > MaxProbedBytes || byTime):
 		return UnreadFile
-	case size <= MaxHashedBytes:
-		return File
-	case m == AsInput:
-		return SampledFile
-	case m == AsContent:
-		return sampledContent
+	case m == AsInput && (size > MaxHashedBytes || byTime):
+		return KeyedFile
+	case size > MaxHashedBytes:
+		return LargeFile
 	}
-	return LargeFile
+	return File
 }
 
 // Stamp implements [Files].
 func (d Disk) Stamp(path string, known Stamp) Stamp {
-	method := AsOutput
-	switch known.Kind {
-	case SampledFile:
-		method = AsInput
-	case UnreadFile:
-		method = AttributesOnly
-	case sampledContent:
-		method = AsContent
-	}
-	return d.stamp(path, method, known)
+	return d.stamp(path, known, func(info fs.FileInfo) Kind {
+		switch {
+		case known.Kind == KeyedFile, known.Kind == UnreadFile:
+			return known.Kind
+		case known.Kind == File && info.Size() > MaxHashedBytes && d.comparesWhole(path, info):
+			return File
+		}
+		return d.kind(AsOutput, info.Size())
+	})
+}
+
+// comparesWhole reports whether a large file may be one that the tracer has read. Otherwise it has grown, and reading it is a waste.
+func (d Disk) comparesWhole(path string, info fs.FileInfo) bool {
+	_, isWeak := fileversion.Key(path, info)
+	return isWeak || d.Contents != nil && d.Contents.find(path).digest != 0
 }
 
 // Take returns the state of a path for a trace. It need not read a file that still has the Version of known.
 func (d Disk) Take(path string, method Method, known Stamp) Stamp {
-	s := d.stamp(path, method, known)
+	s := d.stamp(path, known, func(info fs.FileInfo) Kind {
+		kind := d.kind(method, info.Size())
+		if kind != KeyedFile || d.Contents != nil || d.ByTime {
+			return kind
+		}
+		// Only its content shows a later change. One that tasks keep changing is not read each time.
+		if key, isWeak := fileversion.Key(path, info); isWeak && (known.Kind != File && known.Kind != KeyedFile ||
+			known.Kind == File && known.Version == key) {
+			return File
+		}
+		return kind
+	})
 	if method == AsOutput {
 		s.Mode = 0
 	}
 	return s
 }
 
-func (d Disk) stamp(path string, method Method, known Stamp) Stamp {
+func (d Disk) stamp(path string, known Stamp, fileKind func(fs.FileInfo) Kind) Stamp {
 	info, err := netfs.Lstat(path)
 	if err != nil {
 		return Stamp{}
 	}
 	switch kind := KindOf(info.Mode()); kind {
 	case File:
-		info = d.Contents.Observe(path, info)
-		s := d.stampFile(path, info, method.kind(info.Size()), known)
+		var s Stamp
+		if kind = fileKind(info); d.Contents == nil {
+			s = d.stampFile(path, info, kind, known)
+		} else {
+			info = d.Contents.Observe(path, info, View{Peek: kind == UnreadFile && !d.Contents.IsPortable, IsWritten: d.IsWritten})
+			s = d.Contents.stampFile(path, info, kind, known)
+		}
 		s.Mode = findMode(path, info.Mode())
 		return s
 	case Link:
@@ -102,31 +127,62 @@ func (d Disk) stamp(path string, method Method, known Stamp) Stamp {
 	}
 }
 
+func newStamp(kind Kind, info fs.FileInfo) Stamp {
+	a := newAttributes(info)
+	return Stamp{Kind: kind, Content: a.sizeAndTime(), Version: a.version()}
+}
+
+// stampFile stamps a file without contents.
 func (d Disk) stampFile(path string, info fs.FileInfo, kind Kind, known Stamp) Stamp {
-	inode, changed := InodeState(info)
-	visible := SizeAndTime(info)
-	s := Stamp{Kind: kind, Content: visible, Version: Mix(visible, inode, uint64(changed))}
-	var err error
-	switch {
-	case s.Version == known.Version && kind == known.Kind:
-		return known
-	case kind == File:
-		s.Content, err = HashFile(path, info.Size())
-	case kind == SampledFile:
-		s.Content, err = SampleFile(path, info.Size())
-		s.Content = Mix(visible, s.Content)
-	case kind == sampledContent:
-		s.Content, err = SampleFile(path, info.Size())
-		s.Content = Mix(uint64(info.Size()), s.Content)
-	default:
+	s := newStamp(kind, info)
+	if kind != File && kind != KeyedFile {
 		return s
 	}
-	if err != nil { // it cannot be read, so only its attributes matter
-		s.Content = s.Version
+	policy := fileversion.Policy{Limit: MaxHashedBytes, IsLazy: kind == KeyedFile, TrustWeak: d.TrustWeak}
+	var last fileversion.Record
+	switch {
+	case kind == KeyedFile && d.ByTime && s.Content == known.Content && known.Kind == kind:
+		return known
+	case kind == KeyedFile && d.ByTime:
+		return s
+	case kind == known.Kind:
+		last = fileversion.Record{Key: known.Version, ID: recordedID}
+		policy.TrustWeak = d.TrustWeak || d.ByTime || kind == KeyedFile && known.Content != s.Content // 0.10.0 has sampled it
 	}
-	isCoarse := changed%int64(time.Second) == 0
-	if IsRecent(info) && (isCoarse || !d.Settled) {
-		s.Version = 0
+	isSettled := d.IsWritten && netfs.TickOf(inode.ChangeTime(info)) == netfs.FineTick
+	now, err := fileversion.Update(context.Background(), fileversion.File{Path: path, Info: info, IsSettled: isSettled}, last, policy)
+	switch {
+	case err != nil: // it cannot be read, so only its attributes matter
+		s.Content = s.Version
+	case now.ID == recordedID:
+		return known
+	case kind == File:
+		s.Content, s.Version = cmp.Or(now.Digest, now.ID), now.Key
+	case now.Key == 0, now.Key == last.Key: // it has not settled, or its weak key is all that is known
+		return Stamp{Kind: Unknown}
+	}
+	return s
+}
+
+// stampFile stamps a file with its recorded attributes.
+func (c *Contents) stampFile(path string, info fs.FileInfo, kind Kind, known Stamp) Stamp {
+	s := newStamp(kind, info)
+	if kind != File {
+		return s
+	}
+	e := c.find(path)
+	switch {
+	case e.digest != 0 && e.recorded.version() == s.Version:
+		s.Content = e.digest
+	case known.Kind == File && known.Version == s.Version:
+		return known
+	case c.ByTime && known.Kind == File && !e.isFirst: // its time has changed
+		s.Content = s.Version
+	default:
+		digest, err := c.Digest(path, info.Size())
+		if s.Content = digest; err != nil || e.recorded.version() != s.Version { // only its attributes are known
+			s.Content = s.Version
+		}
 	}
 	return s
 }

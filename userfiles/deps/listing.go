@@ -120,15 +120,16 @@ func (c *checker) listingChanges(l Listing) *listingChanges {
 }
 
 func (c *checker) addChange(changes *listingChanges, d Difference) {
+	mayBeClone := c.Contents != nil && c.Contents.IsPortable
 	switch {
 	case c.Writers.Has(d.Path), !c.Scope.Counts(d.Path, 0):
 	case c.IsItem(d.Path):
-		changes.items.add(d, c.Contents != nil)
+		changes.items.add(d, mayBeClone)
 	case isUnlisted(path.Base(d.Path)), d.Cause == Gone && c.Scope.isCache(d.Path):
 	case d.Cause == Appeared && c.Scope.omits(d.Path, c.stamp(Access{Path: d.Path})):
 	case d.Cause == Gone && c.stamp(Access{Path: d.Path}).Kind == Special: // the listings of 0.4.0 have pipes and sockets
 	case !c.IsOutput(d.Path):
-		if changes.others.add(d, c.Contents != nil); d.Cause == Appeared {
+		if changes.others.add(d, mayBeClone); d.Cause == Appeared {
 			changes.appeared.add(d.Path)
 		}
 	}

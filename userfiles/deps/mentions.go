@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/fileversion"
 )
 
 // Mentions has a bit for each of the directories of a [MentionFinder] that some data spells out.
@@ -50,14 +52,15 @@ func (f *MentionFinder) InFile(path string) Mentions {
 	if s != nil {
 		return s.end()
 	}
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
 		return 0
 	}
 	s, _ = f.Inspect(path).(*mentionSearch)
-	_, _ = hashParts(path, func(h *hasher, file *os.File) error { // one that cannot be read differs anyway
-		_, err := io.CopyBuffer(s, io.LimitReader(file, MaxHashedBytes), h.buf[:])
-		return err
-	})
+	if file, err := fileversion.Open(path); err == nil { // one that cannot be read differs anyway
+		_, _ = io.Copy(s, io.LimitReader(file, min(info.Size(), MaxHashedBytes)))
+		_ = file.Close() // only read
+	}
 	return s.end()
 }
 

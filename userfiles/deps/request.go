@@ -11,6 +11,8 @@ type Request struct {
 	Own   []string `json:"own,omitempty"`
 	// System says that the tasks run on the machine that compares their traces, so that the system files which they read count.
 	System bool `json:"system,omitempty"`
+	// ByTime has the tracer read no input.
+	ByTime bool `json:"by_time,omitempty"`
 }
 
 // Encode returns the value for RequestMeta.

@@ -12,21 +12,19 @@ const (
 	LargeFile // an output of more than MaxHashedBytes; in 0.4.0, also an input
 	Dir
 	Link
-	Special     // a device, a socket or a FIFO
-	Unknown     // it has changed before it could be stamped, so it equals nothing
-	SampledFile // an input of more than MaxHashedBytes
-	UnreadFile  // one of which only the attributes were taken
-
-	sampledContent // a file of more than MaxHashedBytes, without its times. Traces do not store this kind
+	Special    // a device, a socket or a FIFO
+	Unknown    // it has changed before it could be stamped, so it equals nothing
+	KeyedFile  // an input that the tracer has not read, because of its size or -by-time
+	UnreadFile // one of which only the attributes were taken
 )
 
 // IsFile reports whether the kind is that of a regular file.
 func (k Kind) IsFile() bool {
-	return k == File || k == LargeFile || k == SampledFile || k == UnreadFile || k == sampledContent
+	return k == File || k == LargeFile || k == KeyedFile || k == UnreadFile
 }
 
 const (
-	// MaxHashedBytes is the size of the largest file that is compared by its content.
+	// MaxHashedBytes is the size of the largest new file for whose digest a command waits.
 	MaxHashedBytes = 16 << 20
 	// MaxProbedBytes is that size for a file that no task has opened. Reading one may recall it from tape or from a bucket.
 	MaxProbedBytes = 1 << 20
@@ -46,21 +44,21 @@ const (
 type Stamp struct {
 	Kind Kind
 	Mode Mode
-	// Content is a hash of a link's target, or of a File's bytes. For other files it covers size, modification time and any samples.
+	// Content is a hash of a link's target, or of a File's bytes. For other files it covers size and modification time.
 	Content uint64
-	// Version is a hash of a file's inode, size and times. While it stays, so does the content. It is 0 if it is too recent to prove that.
+	// Version is the key of a file, or that of its recorded attributes. It is 0 for a File that had not settled.
 	Version uint64
 }
 
 // Equal reports whether a task would find the same at both stamps.
 func (s Stamp) Equal(other Stamp) bool {
-	if s.Kind == Unknown || s.Kind != other.Kind || s.Content != other.Content {
+	if s.Kind == Unknown || s.Kind != other.Kind || s.Content != other.Content && s.Kind != KeyedFile { // 0.10.0 has stored samples there
 		return false
 	}
 	if s.Mode != 0 && other.Mode != 0 && s.Mode != other.Mode {
 		return false
 	}
-	return s.Kind != LargeFile || s.Version == other.Version
+	return s.Kind != LargeFile && s.Kind != KeyedFile || s.Version == other.Version
 }
 
 // Files are the present files. Relative paths begin at the working directory.

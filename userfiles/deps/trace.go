@@ -46,7 +46,6 @@ type Access struct {
 	// Stamp is the state at the first use, or at the end of the task if the path has changed.
 	Stamp Stamp
 	// Before is the state at the first use of a path that has changed. Mostly it has only attributes, and always if it was Used.
-	// A LargeFile that is Intact has the Content of [AsContent] here instead.
 	Before Stamp
 }
 
@@ -69,14 +68,6 @@ func (a Access) IsEdited() bool { return a.Use&(Used|Intact) == Used && !a.IsCon
 // IsFromNothing reports whether the task has written all of a file, without its earlier content.
 func (a Access) IsFromNothing() bool {
 	return a.Use&(Truncated|Replaced) != 0 && a.Use&(Used|Appended) == 0
-}
-
-// asInput returns an access whose stamp does not depend on the times that the task has given to an Intact file.
-func (a Access) asInput() Access {
-	if a.Use&Intact != 0 && a.Stamp.Kind == LargeFile {
-		a.Stamp = Stamp{Kind: sampledContent, Content: a.Before.Content}
-	}
-	return a
 }
 
 // Written returns an access for a path that is known to be an output, although no tracer has seen it written.

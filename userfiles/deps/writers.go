@@ -31,7 +31,7 @@ func (w writer) isInputOf(a Access) bool {
 	case a.Use&Opened == 0 || !a.Stamp.Kind.IsFile() || w.change != ChangedByMany:
 		return false
 	case a.IsWritten():
-		return !w.altered && a.Use&Intact != 0
+		return !w.altered && a.Use&Intact != 0 && a.Stamp.Kind == File // 0.10.0 has marked large files too
 	}
 	return !w.updated || !w.altered && a.Stamp.Kind == File // the stamp of a larger file has its time
 }

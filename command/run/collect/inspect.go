@@ -81,22 +81,20 @@ func (n *inspector) inspect(e api.Ended) *inspection {
 		final := filepath.Join(w.Request.Output.Dir, name)
 		if _, err := netfs.Lstat(dir.Path(name)); err != nil { // a file that is replaced may be edited until the last moment
 			x.ends = append(x.ends, netfs.Trust(dir.Path(name)), netfs.Trust(final))
-			x.prefetch(n.in.State, root+"/"+name, final)
+			if n.in.State.CanResume() {
+				x.ends = append(x.ends, stamp.Prefetch(root+"/"+name, final))
+			}
 		}
 	}
 	for i := 0; n.in.State.CanResume() && i < len(w.Plan.Items(e.Partition)); i++ {
 		for _, path := range w.List.Files(int(w.Plan.Items(e.Partition)[i])) {
-			x.prefetch(n.in.State, path, path)
+			if files := stamp.StatFile(path); n.in.State.Trace == nil { // otherwise its trace has the digest
+				files.Read(stamp.Stamp{}, false)
+			}
 			x.ends = append(x.ends, netfs.Trust(path))
 		}
 	}
 	return x
-}
-
-func (x *inspection) prefetch(state resume.State, path, final string) {
-	if state.CanResume() {
-		x.ends = append(x.ends, stamp.Prefetch(path, final))
-	}
 }
 
 // writtenOnNetwork returns the files beside {out} that a task has written there.

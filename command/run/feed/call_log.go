@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/statedir"
 	"github.com/sheaf-run/agent/resume/uptodate"
 	"github.com/sheaf-run/agent/sheaf"
@@ -35,7 +36,8 @@ type CallLog struct {
 
 	mu       sync.Mutex
 	state    *statedir.Dir
-	recorder *uptodate.Recorder // nil before start
+	earlier  *uptodate.Earlier  // nil before start
+	recorder *uptodate.Recorder // likewise
 	trace    *deps.Request      // for calls that are recorded; nil if they cannot be traced
 	names    []string
 	warned   bool // of a call without a trace
@@ -92,11 +94,12 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 		return err
 	}
 	earlier, err := uptodate.Open(c.state.Path, uptodate.Options{Mode: uptodate.Resume, Command: command, Origin: origin.Path,
-		Accept: c.req.Resume.Accept, Rerun: c.req.Resume.Rerun, Warn: c.ui.WarnLines,
+		Accept: c.req.Resume.Accept, Rerun: c.req.Resume.Rerun, Redo: c.req.Resume.Redo, ByTime: c.req.Resume.ByTime, Warn: c.ui.WarnLines,
 		Notify: func(message string) { done.Note = strings.TrimPrefix(done.Note+"; "+phrase.Escape(message), "; ") }})
 	if err != nil {
 		return err
 	}
+	c.earlier = earlier
 	untraceable := earlier.IsUntraceable()
 	progress, recorder, err := earlier.Start(c.plan(req))
 	if err != nil {
@@ -117,7 +120,7 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 			recorder.Record(uptodate.Result{Units: []int32{int32(i)}, Edited: callState(state) == hasValidEdit})
 		case progress.State(i) == uptodate.Withheld: // a map cannot skip a call
 			return sheaf.Conflict.Errorf("cannot repeat the call on %q: the files that it has edited cannot be saved first", c.names[i]).
-				WithHint("to repeat it without a copy, touch them")
+				WithHintf("to repeat it without a copy, add -redo %s", phrase.ShellQuote(runpath.EscapeGlob(c.names[i])))
 		default:
 			done.Data[i] = 1
 		}
@@ -239,6 +242,9 @@ func (c *CallLog) checkCalls(calls [][]int32, items int) error {
 func (c *CallLog) Close() {
 	if c.recorder != nil {
 		c.recorder.Close()
+	}
+	if c.earlier != nil {
+		c.earlier.Release()
 	}
 	if c.state != nil {
 		c.state.Close()

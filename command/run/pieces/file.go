@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/internal/tempfile"
 	"github.com/sheaf-run/agent/resume/stamp"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
 // spoolBuffer is the size of the reads from a stream.
@@ -145,7 +146,7 @@ func (f *file) stat(ctx context.Context) (err error) {
 	if f.info.IsDir() {
 		return sheaf.Invalid.New("it is a directory").WithHint("match only files; 'DIR/**' matches those in a directory")
 	}
-	f.digest = sheaf.StatIdentity(f.info.Size(), stamp.Contents().Observe(f.name, f.info).ModTime().UnixNano())
+	f.digest = sheaf.StatIdentity(f.info.Size(), stamp.Contents().Observe(f.name, f.info, deps.View{}).ModTime().UnixNano())
 	f.size = f.info.Size()
 	if f.info.Mode().IsRegular() && f.size > 0 { // files in /proc have content, but no size
 		return nil

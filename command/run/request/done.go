@@ -9,7 +9,8 @@ import (
 )
 
 // doneConflicts are the flags that need the journal, or whose items have no lasting names.
-var doneConflicts = []string{"resume", "only-failed", "prune", "portable", "accept", "rerun", "checkpoint", "pipe", "records", "feed"}
+var doneConflicts = []string{"resume", "only-failed", "prune", "portable", "accept", "rerun", "redo", "checkpoint", "pipe", "records",
+	"feed"}
 
 // Done names the list of finished items that takes the place of the journal.
 type Done struct {

@@ -42,6 +42,9 @@ func (f *Jobspec) check(c *cobra.Command, targetFlags []string) (err error) {
 		return exit.Usagef("-portable does not work with a jobspec, whose state has secrets and jobs that run\n" +
 			"write the pipeline as a script: see docs/resume-reference.md#a-script-as-a-pipeline")
 	}
+	if c.Flags().Changed("by-time") {
+		return exit.Usagef("-by-time does not apply to a jobspec\nwrite by_time = true in the job")
+	}
 	allowed := slices.Concat(jobspecFlags, sharedFlags, targetFlags)
 	c.LocalNonPersistentFlags().VisitAll(func(flag *pflag.Flag) {
 		if flag.Changed && !slices.Contains(allowed, flag.Name) {

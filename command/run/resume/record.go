@@ -21,12 +21,8 @@ import (
 	"github.com/sheaf-run/agent/resume/uptodate"
 )
 
-const (
-	// saveInterval is how much finished work the record of a killed run may lack.
-	saveInterval = time.Minute
-	// digestGrace is how long an interrupted command still reads files for their digests.
-	digestGrace = 3 * time.Second
-)
+// saveInterval is how much finished work the record of a killed run may lack.
+const saveInterval = time.Minute
 
 func isPortableFile(name string) bool { return name == conditionsFile || uptodate.IsPortableFile(name) }
 
@@ -45,7 +41,7 @@ func (e *Earlier) openRecord(key []string) (err error) {
 // checkSharedOut reports whether other checkouts, with their own copies of the items, may write to the -o of a command.
 func (e *Earlier) checkSharedOut(w *workload.Work) (isShared bool, err error) {
 	out := e.req.Output
-	if e.Journal.Contents() == nil || w.List.Kind != items.Files || out.Dir == "" {
+	if !e.Journal.Contents().IsPortable || w.List.Kind != items.Files || out.Dir == "" {
 		return false, nil
 	}
 	paths := runpath.New(nil, "", "/")
@@ -111,16 +107,12 @@ func (e *Earlier) Finish(ctx context.Context) error {
 		return nil
 	}
 	e.endJournal()
-	graceCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(digestGrace, cancel) })()
-	contents := e.Journal.Contents()
-	if left := contents.Await(graceCtx, e.ui.Counter("read %s files for the state file")); left > 0 {
+	if left := s.Recorder.Unread(); left > 0 {
 		e.ui.Warnf("the state file lacks the digests of %s, so a copy would repeat their tasks\n"+
 			"run the command again before you copy it",
 			phrase.Count(left, "file"))
 	}
-	if !e.hasRecordedAll || !s.Progress.IsUnchanged() || contents.HasChanged() {
+	if !e.hasRecordedAll || !s.Progress.IsUnchanged() || e.Journal.Contents().HasChanged() {
 		if err := e.record.Save(context.WithoutCancel(ctx), s.export); err != nil {
 			return err
 		}

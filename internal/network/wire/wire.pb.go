@@ -3290,16 +3290,17 @@ type RunSpec struct {
 	Created uint64 `protobuf:"varint,10,opt,name=created,proto3" json:"created,omitempty"`
 	Epoch   uint32 `protobuf:"varint,11,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The run is a share of another region's run: the number of an attempt, as its task sees it, is in the upper 24 bits.
-	Share          bool   `protobuf:"varint,12,opt,name=share,proto3" json:"share,omitempty"`
-	FirstPartition uint32 `protobuf:"varint,13,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"`   // number of the first partition that the split makes: it continues a manifest
-	Level          uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                           // of the cluster's log; 0 from servers that support less than level 4
-	Paused         bool   `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`                                         // for a region: it must start nothing more of the run
-	Rerun          bool   `protobuf:"varint,16,opt,name=rerun,proto3" json:"rerun,omitempty"`                                           // it was submitted with -rerun, so workers of earlier runs must not serve it
-	HasMemoryQuota bool   `protobuf:"varint,17,opt,name=has_memory_quota,json=hasMemoryQuota,proto3" json:"has_memory_quota,omitempty"` // its namespace has one, so that the default memory stays a limit
-	FirstStage     string `protobuf:"bytes,18,opt,name=first_stage,json=firstStage,proto3" json:"first_stage,omitempty"`                // of a downstream run: the run whose split has made its partitions
-	Depth          uint32 `protobuf:"varint,19,opt,name=depth,proto3" json:"depth,omitempty"`                                           // and the number of stages before it
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Share           bool   `protobuf:"varint,12,opt,name=share,proto3" json:"share,omitempty"`
+	FirstPartition  uint32 `protobuf:"varint,13,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"`      // number of the first partition that the split makes: it continues a manifest
+	Level           uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                              // of the cluster's log; 0 from servers that support less than level 4
+	Paused          bool   `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`                                            // for a region: it must start nothing more of the run
+	Rerun           bool   `protobuf:"varint,16,opt,name=rerun,proto3" json:"rerun,omitempty"`                                              // it was submitted with -rerun, so workers of earlier runs must not serve it
+	HasMemoryQuota  bool   `protobuf:"varint,17,opt,name=has_memory_quota,json=hasMemoryQuota,proto3" json:"has_memory_quota,omitempty"`    // its namespace has one, so that the default memory stays a limit
+	FirstStage      string `protobuf:"bytes,18,opt,name=first_stage,json=firstStage,proto3" json:"first_stage,omitempty"`                   // of a downstream run: the run whose split has made its partitions
+	Depth           uint32 `protobuf:"varint,19,opt,name=depth,proto3" json:"depth,omitempty"`                                              // and the number of stages before it
+	SparesOldStamps bool   `protobuf:"varint,20,opt,name=spares_old_stamps,json=sparesOldStamps,proto3" json:"spares_old_stamps,omitempty"` // level 26: no earlier run needs the stamps of 0.10.0
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RunSpec) Reset() {
@@ -3463,6 +3464,13 @@ func (x *RunSpec) GetDepth() uint32 {
 		return x.Depth
 	}
 	return 0
+}
+
+func (x *RunSpec) GetSparesOldStamps() bool {
+	if x != nil {
+		return x.SparesOldStamps
+	}
+	return false
 }
 
 // RunEnd reports that a run has ended or was deleted, and whether to delete its outputs.
@@ -5959,18 +5967,19 @@ func (x *LeaderTermResponse) GetTerm() uint64 {
 }
 
 type PreviewRequest struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	JobJson        []byte                 `protobuf:"bytes,1,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
-	Limit          uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`                                         // number of partitions to return in full; 0 means all
-	Manifest       bool                   `protobuf:"varint,3,opt,name=manifest,proto3" json:"manifest,omitempty"`                                   // return the shard manifest with fingerprints instead of the partitions
-	Reads          []string               `protobuf:"bytes,4,rep,name=reads,proto3" json:"reads,omitempty"`                                          // runs whose results are inputs
-	Grants         [][]byte               `protobuf:"bytes,5,rep,name=grants,proto3" json:"grants,omitempty"`                                        // data tokens for them
-	Brief          bool                   `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`                                         // return only the first and last atom of each partition, and their number
-	Pieces         bool                   `protobuf:"varint,7,opt,name=pieces,proto3" json:"pieces,omitempty"`                                       // the caller accepts partitions in pieces
-	Rows           [][]byte               `protobuf:"bytes,8,rep,name=rows,proto3" json:"rows,omitempty"`                                            // the chunks of the job's table, if it has one
-	FirstPartition uint32                 `protobuf:"varint,9,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"` // with manifest, as in RunSpec; from level 21
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	JobJson         []byte                 `protobuf:"bytes,1,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
+	Limit           uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`                                               // number of partitions to return in full; 0 means all
+	Manifest        bool                   `protobuf:"varint,3,opt,name=manifest,proto3" json:"manifest,omitempty"`                                         // return the shard manifest with fingerprints instead of the partitions
+	Reads           []string               `protobuf:"bytes,4,rep,name=reads,proto3" json:"reads,omitempty"`                                                // runs whose results are inputs
+	Grants          [][]byte               `protobuf:"bytes,5,rep,name=grants,proto3" json:"grants,omitempty"`                                              // data tokens for them
+	Brief           bool                   `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`                                               // return only the first and last atom of each partition, and their number
+	Pieces          bool                   `protobuf:"varint,7,opt,name=pieces,proto3" json:"pieces,omitempty"`                                             // the caller accepts partitions in pieces
+	Rows            [][]byte               `protobuf:"bytes,8,rep,name=rows,proto3" json:"rows,omitempty"`                                                  // the chunks of the job's table, if it has one
+	FirstPartition  uint32                 `protobuf:"varint,9,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"`       // with manifest, as in RunSpec; from level 21
+	SparesOldStamps bool                   `protobuf:"varint,10,opt,name=spares_old_stamps,json=sparesOldStamps,proto3" json:"spares_old_stamps,omitempty"` // likewise
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PreviewRequest) Reset() {
@@ -6064,6 +6073,13 @@ func (x *PreviewRequest) GetFirstPartition() uint32 {
 		return x.FirstPartition
 	}
 	return 0
+}
+
+func (x *PreviewRequest) GetSparesOldStamps() bool {
+	if x != nil {
+		return x.SparesOldStamps
+	}
+	return false
 }
 
 // PreviewReply streams the partitions or the manifest's chunks, and ends with the total.
@@ -6350,6 +6366,9 @@ type SurveyRequest struct {
 	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`                                         // runs whose results are inputs
 	Grants        [][]byte               `protobuf:"bytes,4,rep,name=grants,proto3" json:"grants,omitempty"`                                       // data tokens for them
 	NamesAndSizes bool                   `protobuf:"varint,5,opt,name=names_and_sizes,json=namesAndSizes,proto3" json:"names_and_sizes,omitempty"` // level 22: the digests cover nothing else, so that the copies of two nodes are equal
+	// Level 26: the stamp of a local input has 16 bytes, from the versions of its files. With old_stamps, that of 0.10.0 precedes it.
+	Versions      bool `protobuf:"varint,6,opt,name=versions,proto3" json:"versions,omitempty"`
+	OldStamps     bool `protobuf:"varint,7,opt,name=old_stamps,json=oldStamps,proto3" json:"old_stamps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6415,6 +6434,20 @@ func (x *SurveyRequest) GetGrants() [][]byte {
 func (x *SurveyRequest) GetNamesAndSizes() bool {
 	if x != nil {
 		return x.NamesAndSizes
+	}
+	return false
+}
+
+func (x *SurveyRequest) GetVersions() bool {
+	if x != nil {
+		return x.Versions
+	}
+	return false
+}
+
+func (x *SurveyRequest) GetOldStamps() bool {
+	if x != nil {
+		return x.OldStamps
 	}
 	return false
 }
@@ -10225,7 +10258,7 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12\x12\n" +
-	"\x04most\x18\x04 \x01(\rR\x04most\"\xbc\x04\n" +
+	"\x04most\x18\x04 \x01(\rR\x04most\"\xe8\x04\n" +
 	"\aRunSpec\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -10251,7 +10284,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x10has_memory_quota\x18\x11 \x01(\bR\x0ehasMemoryQuota\x12\x1f\n" +
 	"\vfirst_stage\x18\x12 \x01(\tR\n" +
 	"firstStage\x12\x14\n" +
-	"\x05depth\x18\x13 \x01(\rR\x05depth\"\xd4\x01\n" +
+	"\x05depth\x18\x13 \x01(\rR\x05depth\x12*\n" +
+	"\x11spares_old_stamps\x18\x14 \x01(\bR\x0fsparesOldStamps\"\xd4\x01\n" +
 	"\x06RunEnd\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12 \n" +
@@ -10481,7 +10515,7 @@ const file_wire_proto_rawDesc = "" +
 	"\atargets\x18\x05 \x01(\bR\atargets\"\x13\n" +
 	"\x11LeaderTermRequest\"(\n" +
 	"\x12LeaderTermResponse\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\"\xf6\x01\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\"\xa2\x02\n" +
 	"\x0ePreviewRequest\x12\x19\n" +
 	"\bjob_json\x18\x01 \x01(\fR\ajobJson\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x1a\n" +
@@ -10491,7 +10525,9 @@ const file_wire_proto_rawDesc = "" +
 	"\x05brief\x18\x06 \x01(\bR\x05brief\x12\x16\n" +
 	"\x06pieces\x18\a \x01(\bR\x06pieces\x12\x12\n" +
 	"\x04rows\x18\b \x03(\fR\x04rows\x12'\n" +
-	"\x0ffirst_partition\x18\t \x01(\rR\x0efirstPartition\"\xa4\x01\n" +
+	"\x0ffirst_partition\x18\t \x01(\rR\x0efirstPartition\x12*\n" +
+	"\x11spares_old_stamps\x18\n" +
+	" \x01(\bR\x0fsparesOldStamps\"\xa4\x01\n" +
 	"\fPreviewReply\x12'\n" +
 	"\x0epartition_json\x18\x01 \x01(\fH\x00R\rpartitionJson\x123\n" +
 	"\x05total\x18\x02 \x01(\v2\x1b.sheaf.wire.v1.PreviewTotalH\x00R\x05total\x12\x16\n" +
@@ -10512,13 +10548,16 @@ const file_wire_proto_rawDesc = "" +
 	"\x0epartition_json\x18\x01 \x01(\fR\rpartitionJson\x12\x16\n" +
 	"\x06chunks\x18\x02 \x03(\fR\x06chunks\x12\x14\n" +
 	"\x05reads\x18\x03 \x03(\tR\x05reads\x12\x16\n" +
-	"\x06grants\x18\x04 \x03(\fR\x06grants\"\x98\x01\n" +
+	"\x06grants\x18\x04 \x03(\fR\x06grants\"\xd3\x01\n" +
 	"\rSurveyRequest\x12\x19\n" +
 	"\bjob_json\x18\x01 \x01(\fR\ajobJson\x12\x16\n" +
 	"\x06inputs\x18\x02 \x03(\tR\x06inputs\x12\x14\n" +
 	"\x05reads\x18\x03 \x03(\tR\x05reads\x12\x16\n" +
 	"\x06grants\x18\x04 \x03(\fR\x06grants\x12&\n" +
-	"\x0fnames_and_sizes\x18\x05 \x01(\bR\rnamesAndSizes\"U\n" +
+	"\x0fnames_and_sizes\x18\x05 \x01(\bR\rnamesAndSizes\x12\x1a\n" +
+	"\bversions\x18\x06 \x01(\bR\bversions\x12\x1d\n" +
+	"\n" +
+	"old_stamps\x18\a \x01(\bR\toldStamps\"U\n" +
 	"\vSurveyReply\x12\x16\n" +
 	"\x06digest\x18\x01 \x03(\fR\x06digest\x12\x18\n" +
 	"\amatched\x18\x02 \x03(\x04R\amatched\x12\x14\n" +
