@@ -28,14 +28,14 @@ import (
 
 // Client is one node of a region.
 type Client struct {
-	stamps  source.StampTable
-	cfg     Config
-	id      sheaf.NodeID
-	dir     string        // the data directory
-	tempDir *scratch.Dir  // dir, if it is temporary
-	copies  *scratch.Dir  // see localexec.Shell.SparesHome; may be nil
-	disk    *durable.Disk // syncs the data directory, unless that is temporary
-	state   *statedb.DB
+	versions source.VersionTable
+	cfg      Config
+	id       sheaf.NodeID
+	dir      string        // the data directory
+	tempDir  *scratch.Dir  // dir, if it is temporary
+	copies   *scratch.Dir  // see localexec.Shell.SparesHome; may be nil
+	disk     *durable.Disk // syncs the data directory, unless that is temporary
+	state    *statedb.DB
 
 	nodeSources []sheaf.NodeSource // advertised to the servers; set before the first session
 	lastSession uint64             // 0 if the data directory had none
@@ -95,6 +95,8 @@ func (c *Client) open() error {
 	if err := c.loadLastSession(); err != nil {
 		return err
 	}
+	c.versions.Path = filepath.Join(c.dir, "versions.bin")
+	_ = os.Remove(filepath.Join(c.dir, "stamps.bin")) // a cache of 0.10.0
 	if err := c.clearScratch(); err != nil {
 		return err
 	}

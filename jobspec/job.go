@@ -65,6 +65,7 @@ func (b *block) job(j *sheaf.Job) {
 	b.intArg("count", &j.Count)
 	b.durationArg("timeout", &j.Timeout)
 	b.boolArg("reuse", &j.Reuse)
+	b.boolArg("by_time", &j.ByTime)
 	b.stringArg("isolation", &j.Isolation)
 	b.boolArg("backups", &j.Backups)
 	b.startTemplateMapArg("meta", &j.Meta)
@@ -245,6 +246,7 @@ func (w *writer) job(j *sheaf.Job) {
 	}
 	w.durationArg("timeout", j.Timeout, 0)
 	w.boolArg("reuse", j.Reuse, false)
+	w.boolArg("by_time", j.ByTime, false)
 	w.stringArg("isolation", j.Isolation, defaultIsolation(j))
 	w.boolArg("backups", j.Backups, defaultBackups(j))
 	w.stringMapArg("meta", j.Meta, w.quoteStartTemplate)

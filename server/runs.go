@@ -154,6 +154,11 @@ func (s *Server) Grant(node sheaf.NodeID, run sheaf.RunID) ([]byte, error) {
 	return t.Hub.Grant(&n.Node, run), nil
 }
 
+// SparesOldStamps returns that of a request for the manifest of a plan.
+func (s *Server) SparesOldStamps(job *sheaf.Job) bool {
+	return reuse.SparesOldStamps(s.store, s.store.Snapshot(), job, nil)
+}
+
 // Diff reports for each partition of a job whether it would run, and why. manifest is the split of the job.
 func (s *Server) Diff(ctx context.Context, job sheaf.Job, manifest [][]byte, visit func(reuse.Line) error) error {
 	snap := s.store.Snapshot()

@@ -44,6 +44,7 @@ type Entry struct {
 	Link     string // of a link to a directory: its target in a source that holds the whole tree; "." is the root
 	Tag      string // "sha256:…" or "etag:…", if the source has one for the file
 	Stamp    uint64 // distinguishes files with the same identity, for reuse and triggers; 0 if the listing has none
+	Version  uint64 // names the content and the executable bit of a local file, whatever its time; likewise
 }
 
 // Identity returns the identity of the file's content, as in [Atom].

@@ -133,6 +133,7 @@ func (a *API) startPreview(
 		return "", nil, err
 	}
 	pinned.Task, pinned.Reduce = job.Task, job.Reduce
+	req.SparesOldStamps = req.Manifest && a.Server.SparesOldStamps(job)
 	if req.JobJson, err = json.Marshal(pinned); err != nil {
 		return "", nil, fmt.Errorf("encode job: %w", err)
 	}

@@ -91,6 +91,7 @@ func (b *builtins) newSplit(x *execution.Execution) *split.Upload {
 		Sources: b.cfg.Sources.For(d.job.Namespace), Dir: b.cfg.TempDir, Leader: b.link.Leader,
 		Image: cmp.Or(d.spec.GetImageDigest(), d.digest), First: int(d.spec.GetFirstPartition()),
 	}
+	u.Sources.Stamping.NoOldStamps = d.spec.GetSparesOldStamps()
 	if d.job.IsDownstream() || d.job.Split != nil && d.job.Split.Rows != nil {
 		u.Rows = split.StoredRows(x.Run.ID, d.job.Split.Rows, b.link.Leader)
 	}

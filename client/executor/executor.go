@@ -151,6 +151,7 @@ func (e *Executor) Run(ctx context.Context, announce func([]sheaf.NodeDriver)) e
 	}
 	cancel()
 	e.loop.Stop()
+	e.cfg.Sources.Versions.NoteTasks(false)
 	e.recovery.saveForNextProcess()
 	e.loop.Wait()
 	stopServices()
@@ -229,4 +230,5 @@ func (e *Executor) tick() {
 	e.drivers.Tick()
 	e.unknown.Expire()
 	e.Link.Tick()
+	e.cfg.Sources.Versions.NoteTasks(!e.loop.Core.Idle())
 }

@@ -35,7 +35,9 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream previewStream) error {
 	if req.GetManifest() {
 		preview = previewManifest
 	}
-	stats, err := preview(withGrants(ctx, req), req, job, s.Sources.For(job.Namespace), stream)
+	sources := s.Sources.For(job.Namespace)
+	sources.Stamping.NoVersions, sources.Stamping.NoOldStamps = !req.GetManifest(), !req.GetManifest() || req.GetSparesOldStamps()
+	stats, err := preview(withGrants(ctx, req), req, job, sources, stream)
 	if err != nil {
 		return toStatus(err)
 	}

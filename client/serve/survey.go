@@ -29,7 +29,9 @@ func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.Surv
 		if req.GetNamesAndSizes() {
 			survey = split.SizesDigest
 		}
-		digest, matched, err := survey(ctx, job, name, s.Sources.For(job.Namespace))
+		sources := s.Sources.For(job.Namespace)
+		sources.Stamping.NoVersions, sources.Stamping.NoOldStamps = !req.GetVersions(), req.GetVersions() && !req.GetOldStamps()
+		digest, matched, err := survey(ctx, job, name, sources)
 		if err != nil {
 			return nil, toStatus(err)
 		}

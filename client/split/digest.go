@@ -17,17 +17,21 @@ const digestBatch = 1024
 
 // Digest returns a digest of the data in one input of a job, and the number of files and directories that the job's split
 // matches there. Files that the split leaves out do not count, except in an input that every partition reads whole.
-// The digest is a SHA-256 of the fingerprints, followed by one of the stamps.
+// The digest is a SHA-256 of the fingerprints. It is followed by one of the old stamps, by half of one of the versions, or by both, as
+// sources.Stamping says. Only a local input has versions, and with by_time a constant of a third length stands for them.
 func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Config) (digest []byte, matched int64, err error) {
 	i := slices.IndexFunc(job.Inputs, func(in sheaf.Input) bool { return in.Name == input })
 	if i < 0 {
 		return nil, 0, sheaf.Invalid.Errorf("the job has no input %q", input).WithField("trigger.on_change")
 	}
-	// Large files are only sampled: a poll has no time to read them, and with their change time, the hard links of one node would
-	// start the next run.
-	sources.StagingDir = ""
-	sum, stamps := sha256.New(), sha256.New()
-	in := job.Inputs[i]
+	in, how := job.Inputs[i], &sources.Stamping
+	switch how.IsPoll = true; {
+	case !shard.IsLocal(in):
+		how.NoVersions, how.NoOldStamps = true, false
+	case job.ByTime:
+		how.NoVersions, how.NoOldStamps = true, true
+	}
+	sum, stamps, versions := sha256.New(), sha256.New(), sha256.New()
 	in.Broadcast = false // or the rule would ignore it
 	rules := watchedSplits(job.WithoutBroadcasts(), job.Inputs[i])
 	if in.Latest { // its digest must not depend on the job, or an edit would look like a correction of all recent days
@@ -37,6 +41,7 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	for _, rule := range rules {
 		singleJob := &sheaf.Job{Inputs: []sheaf.Input{in}, Split: &rule, Reuse: true}
 		prints := shard.NewFingerprinter(singleJob)
+		prints.UseVersions(singleJob, true)
 		named := *singleJob // errors have the user's name for the input
 		named.Inputs = []sheaf.Input{in}
 		named.Inputs[0].Name = input
@@ -44,6 +49,9 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 			print := prints.Fingerprint(v)
 			_, _ = sum.Write(print[:]) // never fails
 			_, _ = stamps.Write(binary.BigEndian.AppendUint64(nil, prints.Stamp(v)))
+			if !how.NoVersions {
+				_, _ = versions.Write(binary.BigEndian.AppendUint64(nil, prints.VersionStamp(v)))
+			}
 			return nil
 		})
 		if err != nil {
@@ -51,7 +59,17 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 		}
 		matched += stats.Atoms
 	}
-	return stamps.Sum(sum.Sum(nil)), matched, nil
+	digest = sum.Sum(nil)
+	if !how.NoOldStamps {
+		digest = stamps.Sum(digest)
+	}
+	switch {
+	case !how.NoVersions:
+		digest = append(digest, versions.Sum(nil)[:sheaf.VersionsDigestBytes]...)
+	case how.NoOldStamps:
+		digest = append(digest, make([]byte, sheaf.ByTimeDigestBytes)...)
+	}
+	return digest, matched, nil
 }
 
 // SizesDigest is like [Digest], but covers only the names and sizes of the files.

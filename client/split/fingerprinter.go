@@ -14,14 +14,19 @@ import (
 // Fingerprinter returns the fingerprinter of a job on this node.
 func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config) (*shard.Fingerprinter, error) {
 	f := shard.NewFingerprinter(withOriginalSources(job, sources))
-	if job.Task.Driver != "exec" {
-		return f, nil
+	if job.Task.Driver == "exec" {
+		c, err := nodefiles.Task{Task: &job.Task, Sources: sources}.ReadCommand(ctx)
+		if err != nil {
+			return nil, err
+		}
+		f.Programs = c.Digest
+		f.ProgramsReadIndex = c.ReadsIndex
+		f.ProgramsModifiedMs = max(c.ProgramChangedMs, c.ArgumentsChangedMs)
 	}
-	c, err := nodefiles.Task{Task: &job.Task, Sources: sources}.ReadCommand(ctx)
-	f.Programs = c.Digest
-	f.ProgramsReadIndex = c.ReadsIndex
-	f.ProgramsModifiedMs = max(c.ProgramChangedMs, c.ArgumentsChangedMs)
-	return f, err
+	if !job.ByTime {
+		f.UseVersions(job, !sources.Stamping.NoOldStamps)
+	}
+	return f, nil
 }
 
 // withOriginalSources returns a job whose local inputs have the paths that earlier runs had.

@@ -49,6 +49,7 @@ func TriggerDigest(ctx context.Context, job *sheaf.Job, input string, sources so
 		marker.MTime = max(modified.UnixMilli(), 0)
 	}
 	if marker.MTime == 0 { // the source cannot detect that an empty marker was written again
+		sources.Stamping = source.Stamping{NoVersions: true} // the stamps are mixed in, so they must keep their form
 		if digest, _, err = Digest(ctx, job, input, sources); err != nil {
 			return nil, 0, err
 		}

@@ -203,6 +203,9 @@ func (p *recordSplitter) emitNext() error {
 		p.report.NotePiece(f.atom.Path, piece, p.rule.MaxBytes)
 		piece.File, piece.Identity = path.Base(f.atom.Path), f.atom.Identity()
 		a := shard.Atom{Path: fmt.Sprintf("%s.%06d%s", stem, i, ext), Input: f.atom.Input, Size: piece.Size(), Tag: piece.String()}
+		if piece.SHA256 == "" { // nothing else stands for its content
+			a.Version = f.atom.Version
+		}
 		i++
 		return p.addAtom(f.key, a)
 	})

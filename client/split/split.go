@@ -20,7 +20,17 @@ type Rows func(ctx context.Context, yield func(row []string) error) error
 // shards as its count. The rows of a job come from rows, or from the job itself if rows is nil. Errors are user errors, with their class,
 // or errors of the source.
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
-	job = job.DetachSheet()
+	if job.ByTime {
+		sources.Stamping.NoVersions, sources.Stamping.NoOldStamps = true, true
+	}
+	sources, warnings := sources.BeginListing()
+	stats, err := listLimited(ctx, job.DetachSheet(), rows, sources, sink)
+	stats.Warnings = append(stats.Warnings, warnings()...)
+	return stats, err
+}
+
+// listLimited ends the listing at the limit of the split.
+func listLimited(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	if err := source.CheckInputs(ctx, job, sources); err != nil {
 		return shard.Stats{}, err
 	}

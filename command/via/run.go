@@ -23,7 +23,7 @@ func (c *command) run() error {
 		return err
 	}
 	s := newSyncer(c, r.selection(c.interrupted, c.line))
-	s.above, s.done = r.above, r.done
+	s.above, s.done, s.byTime = r.above, r.done, r.byTime
 	run, err := c.begin(s, r)
 	if err != nil {
 		return err

@@ -37,10 +37,12 @@ type syncer struct {
 	named   mirror.Selection
 	above   []string // as in request
 	done    string   // as in request
+	byTime  bool     // likewise
 
-	own      *mirror.Scan                 // the last whole listing of this side
-	next     func() (*mirror.Scan, error) // the one that has begun, or nil
-	reported map[string]bool              // the paths that have not come back in their place
+	hasReadWeak bool                         // all files with weak keys have been compared
+	own         *mirror.Scan                 // the last whole listing of this side
+	next        func() (*mirror.Scan, error) // the one that has begun, or nil
+	reported    map[string]bool              // the paths that have not come back in their place
 }
 
 func newSyncer(c *command, named mirror.Selection) *syncer {
@@ -154,6 +156,10 @@ func (s *syncer) compare(request host.ListRequest) (comparison, error) {
 		return there.Manifest[p].Here
 	})
 	state := newComparison(s.own, there)
+	if isRepeated := s.hasReadWeak && !request.OnlyChanged; !s.byTime && !isRepeated {
+		state.WeakHere, state.WeakThere = s.own.Weak, there.Weak
+		s.hasReadWeak = s.hasReadWeak || !request.OnlyChanged
+	}
 	return state, s.verify(state)
 }
 

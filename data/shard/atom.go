@@ -18,7 +18,8 @@ type Atom struct {
 	Size  int64  // bytes; for a directory, the sum of its files
 	MTime int64  // ns since 1970, for a file without a Tag
 	Tag   string // its identity, unless that is size and time
-	Stamp uint64 // as in [sheaf.Entry]; manifests do not store it
+	// These are as in [sheaf.Entry]. Manifests do not store them.
+	Stamp, Version uint64
 }
 
 // Identity returns the identity as in [sheaf.Atom].

@@ -52,7 +52,7 @@ func (h *atomBuffer) put(a *Atom, inputs *inputNames) {
 	if h.n > 0 {
 		shared = commonPrefix(h.path, a.Path)
 	}
-	flags := inputs.id(a.Input) << 3
+	flags := inputs.id(a.Input) << 4
 	if a.Dir {
 		flags |= 1
 	}
@@ -61,6 +61,9 @@ func (h *atomBuffer) put(a *Atom, inputs *inputNames) {
 	}
 	if a.Stamp != 0 {
 		flags |= 4
+	}
+	if a.Version != 0 {
+		flags |= 8
 	}
 	b = binary.AppendUvarint(b, flags)
 	b = binary.AppendUvarint(b, uint64(shared))
@@ -73,6 +76,9 @@ func (h *atomBuffer) put(a *Atom, inputs *inputNames) {
 	}
 	if a.Stamp != 0 {
 		b = binary.AppendUvarint(b, a.Stamp)
+	}
+	if a.Version != 0 {
+		b = binary.AppendUvarint(b, a.Version)
 	}
 	h.blocks[len(h.blocks)-1] = b
 	if h.n > 0 {
@@ -110,7 +116,7 @@ func (h *atomBuffer) replay(inputs *inputNames, yield func(*Atom) error) error {
 		for len(b) > 0 {
 			flags := next()
 			path = append(path[:next()], bytes()...)
-			a := Atom{Path: string(path), Input: inputs.names[flags>>3], Dir: flags&1 != 0, Size: signed()}
+			a := Atom{Path: string(path), Input: inputs.names[flags>>4], Dir: flags&1 != 0, Size: signed()}
 			if flags&2 != 0 {
 				a.Tag, mtime = string(bytes()), 0
 			} else {
@@ -119,6 +125,9 @@ func (h *atomBuffer) replay(inputs *inputNames, yield func(*Atom) error) error {
 			}
 			if flags&4 != 0 {
 				a.Stamp = next()
+			}
+			if flags&8 != 0 {
+				a.Version = next()
 			}
 			if err := yield(&a); err != nil {
 				return err

@@ -53,9 +53,10 @@ func (c *collector) coversInput(e *sheaf.Entry) bool {
 
 // openDir is a directory atom whose content is still being listed.
 type openDir struct {
-	path string
-	seq  int // of its atom
-	hash *TreeHash
+	path    string
+	seq     int // of its atom
+	hash    *TreeHash
+	version dirVersion
 }
 
 // add processes the next entry.
@@ -88,6 +89,7 @@ func (c *collector) add(e *sheaf.Entry) error {
 // addToOpenDir processes an entry in the innermost open directory.
 func (c *collector) addToOpenDir(e *sheaf.Entry) {
 	dir := &c.open[len(c.open)-1]
+	dir.version.add(e, e.Path[len(dir.path):])
 	if stamp := entryStamp(e); stamp != 0 {
 		a := &c.queue[dir.seq-c.first]
 		a.Stamp = combineStamps(a.Stamp, stamp, e.Path[len(dir.path):])
@@ -151,7 +153,7 @@ func (c *collector) match(e *sheaf.Entry, nfc bool) {
 	if a.Dir {
 		c.open = append(c.open, openDir{path: e.Path, seq: c.first + len(c.queue), hash: c.newHash(e.Path)})
 	} else {
-		a.Size, a.MTime, a.Tag, a.Stamp = e.Size, e.MTime, e.Tag, entryStamp(e)
+		a.Size, a.MTime, a.Tag, a.Stamp, a.Version = e.Size, e.MTime, e.Tag, entryStamp(e), e.Version
 		c.diag.recordUsed(e)
 	}
 	if !a.Dir && isAppleDouble(e.Path) {
@@ -178,6 +180,7 @@ func (c *collector) close() {
 	c.open = c.open[:len(c.open)-1]
 	a := &c.queue[dir.seq-c.first]
 	a.Tag, a.Size = dir.hash.Identity()
+	a.Version = dir.version.result()
 	c.freeHashes = append(c.freeHashes, dir.hash)
 	if len(c.open) == 0 {
 		c.flush()

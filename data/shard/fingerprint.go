@@ -35,6 +35,11 @@ type Fingerprinter struct {
 	projects bool              // the rows of a batch are hashed by their columns too
 	sum      hash.Hash
 	buf      []byte
+
+	hasFrame      bool           // see UseVersions
+	versions      *Fingerprinter // computes the second IDs; nil if they equal the first
+	byVersion     bool           // this is such a one
+	mixesVersions bool           // versions take the place of old stamps
 }
 
 // NewFingerprinter returns a Fingerprinter for a job.
@@ -136,6 +141,9 @@ func (f *Fingerprinter) Fingerprint(v *View) Fingerprint {
 		tag, global := a.Tag, a.Tag != "" && !a.Dir
 		if sheaf.IsPiece(tag) {
 			tag, global = sheaf.PieceContent(tag)
+		}
+		if f.byVersion && a.Version != 0 {
+			tag, global = withoutTime(a), false
 		}
 		if tag != "" {
 			kind |= kindTag

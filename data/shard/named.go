@@ -20,7 +20,8 @@ type Named struct {
 }
 
 type namedAtom struct {
-	Atom           // without a Path if the listing lacks it
+	Atom    // without a Path if the listing lacks it
+	version dirVersion
 	problem string // why tasks cannot read it
 }
 
@@ -105,7 +106,7 @@ func (n *Named) match(index int, e *sheaf.Entry) {
 	a.Path, a.Input = strings.Clone(e.Path), n.inputs[e.Input].Name
 	switch e.Kind {
 	case sheaf.EntryFile:
-		a.Size, a.MTime, a.Tag, a.Stamp = e.Size, e.MTime, e.Tag, entryStamp(e)
+		a.Size, a.MTime, a.Tag, a.Stamp, a.Version = e.Size, e.MTime, e.Tag, entryStamp(e), e.Version
 	case sheaf.EntryDir:
 		a.Dir, n.open = true, append(n.open, namedDir{a.Path + "/", index, NewTreeHash(a.Path)})
 	default:
@@ -115,6 +116,7 @@ func (n *Named) match(index int, e *sheaf.Entry) {
 
 func (n *Named) addToDir(dir namedDir, e *sheaf.Entry) {
 	a := &n.found[dir.index]
+	a.version.add(e, e.Path[len(a.Path):])
 	if stamp := entryStamp(e); stamp != 0 {
 		a.Stamp = combineStamps(a.Stamp, stamp, e.Path[len(a.Path):])
 	}
@@ -127,6 +129,7 @@ func (n *Named) addToDir(dir namedDir, e *sheaf.Entry) {
 func (n *Named) close(dir namedDir) {
 	a := &n.found[dir.index]
 	a.Tag, a.Size = dir.hash.Identity()
+	a.Version = a.version.result()
 }
 
 // Atom returns the file or directory at a named path. Otherwise problem continues a sentence about the path.

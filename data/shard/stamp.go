@@ -27,7 +27,11 @@ func (f *Fingerprinter) Stamp(v *View) uint64 {
 	f.sum.Reset()
 	for i := range v.Atoms {
 		a := &v.Atoms[i]
-		f.buf = binary.BigEndian.AppendUint64(f.buf, a.Stamp)
+		if f.mixesVersions && a.Version != 0 {
+			f.buf = binary.BigEndian.AppendUint64(f.buf, a.Version)
+		} else {
+			f.buf = binary.BigEndian.AppendUint64(f.buf, a.Stamp)
+		}
 		if a.Tag != "" && !a.Dir && !isDigest(a.Tag) {
 			f.putString(f.sources[a.Input]) // common servers derive an ETag from time and size
 		}
@@ -75,21 +79,26 @@ const (
 	stampBytes      = 8
 )
 
-// packStamped compresses a chunk and adds the stamps of its partitions.
-func packStamped(raw, stamps []byte, programsMs int64) []byte {
-	packed := append(make([]byte, 0, stampHeaderSize+len(stamps)+len(raw)/2), packedZstd)
+// packStamped compresses a chunk, and adds the stamps and the second IDs of its partitions.
+func (f *Fingerprinter) packStamped(raw, stamps, versioned []byte) []byte {
+	packed := append(make([]byte, 0, stampHeaderSize+len(stamps)+frameHeaderBytes+len(versioned)+len(raw)/2), packedZstd)
 	packed = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(packed, stampFrame), uint32(8+len(stamps)))
-	packed = binary.LittleEndian.AppendUint64(packed, uint64(programsMs))
-	return encoder().EncodeAll(raw, append(packed, stamps...))
+	packed = append(binary.LittleEndian.AppendUint64(packed, uint64(f.ProgramsModifiedMs)), stamps...)
+	if f.hasFrame {
+		packed = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(packed, versionFrame), uint32(len(versioned)))
+		packed = append(packed, versioned...)
+	}
+	return encoder().EncodeAll(raw, packed)
 }
 
-func hasStamps(chunk []byte) bool {
+// HasStamps reports whether the partitions that begin in a chunk have stamps.
+func HasStamps(chunk []byte) bool {
 	return len(chunk) >= stampHeaderSize && chunk[0] == packedZstd && binary.LittleEndian.Uint32(chunk[1:]) == stampFrame
 }
 
 // ProgramsModifiedMs returns [Fingerprinter.ProgramsModifiedMs] from the first chunk of a manifest, or 0 if it has no stamps.
 func ProgramsModifiedMs(chunk []byte) int64 {
-	if !hasStamps(chunk) {
+	if !HasStamps(chunk) {
 		return 0
 	}
 	return int64(binary.LittleEndian.Uint64(chunk[stampHeaderSize-8:]))
@@ -102,7 +111,7 @@ func IDs(chunk []byte) (first int, ids []ID, err error) {
 		return 0, nil, err
 	}
 	var stamps []byte
-	if hasStamps(chunk) {
+	if HasStamps(chunk) {
 		n := stampBytes * len(prints)
 		stamps = chunk[stampHeaderSize:]
 		if binary.LittleEndian.Uint32(chunk[5:]) != uint32(8+n) || len(stamps) < n {

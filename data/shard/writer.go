@@ -66,7 +66,9 @@ type Writer struct {
 	checkpoint  checkpoint
 	fingerprint Fingerprint // of the current shard
 	stamp       uint64
+	second      []byte // its second ID, or empty
 	stamps      []byte // of the partitions that begin in this chunk
+	versioned   []byte // their second IDs
 }
 
 // checkpoint is the end of the last whole shard in each column.
@@ -90,6 +92,7 @@ func (w *Writer) Add(v *View) error {
 	}
 	if w.Prints != nil {
 		w.fingerprint, w.stamp = w.Prints.Fingerprint(v), w.Prints.Stamp(v)
+		w.second = w.Prints.appendVersioned(w.second[:0], v)
 	}
 	if err := w.beginShard(v); err != nil {
 		return err
@@ -174,7 +177,7 @@ func (w *Writer) beginShard(v *View) error {
 	w.expanded += len(v.Key)
 	if w.Prints != nil {
 		w.col[colPrints] = append(w.col[colPrints], w.fingerprint[:]...)
-		w.stamps = binary.BigEndian.AppendUint64(w.stamps, w.stamp)
+		w.stamps, w.versioned = binary.BigEndian.AppendUint64(w.stamps, w.stamp), append(w.versioned, w.second...)
 	}
 	return nil
 }
@@ -182,6 +185,9 @@ func (w *Writer) beginShard(v *View) error {
 // fits reports whether n more bytes of names fit into the chunk.
 func (w *Writer) fits(n int) bool {
 	size := n + atomSlack + stampHeaderSize + len(w.stamps) + stampBytes
+	if w.Prints != nil && w.Prints.hasFrame {
+		size += frameHeaderBytes + len(w.versioned) + len(w.second)
+	}
 	for c := range w.col {
 		size += len(w.col[c])
 	}
@@ -245,6 +251,7 @@ func (w *Writer) writeAtom(a *Atom, ends bool) {
 func (w *Writer) rewind() {
 	w.started--
 	w.stamps = w.stamps[:min(len(w.stamps), w.started*stampBytes)]
+	w.versioned = w.versioned[:w.started*len(w.second)]
 	for c := range w.col {
 		w.col[c] = w.col[c][:w.checkpoint.ends[c]]
 	}
@@ -282,7 +289,8 @@ func (w *Writer) flush(open bool) error {
 	}
 	c := Chunk{Seq: w.seq, First: first, Count: w.started}
 	if len(w.stamps) > 0 {
-		c.Data, w.stamps = packStamped(head, w.stamps, w.Prints.ProgramsModifiedMs), w.stamps[:0]
+		c.Data = w.Prints.packStamped(head, w.stamps, w.versioned)
+		w.stamps, w.versioned = w.stamps[:0], w.versioned[:0]
 	} else {
 		c.Data = pack(head)
 	}

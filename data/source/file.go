@@ -27,6 +27,8 @@ type fileSource struct {
 	unfollowed    []string // those of the config that do not contain the root, with links resolved
 	findLinkOut   sync.Once
 	hasLinkOut    bool
+	versionPrefix string // precedes a listed path in the key of its version
+	isShared      bool   // see Root
 }
 
 // Close closes the root directory.
@@ -50,7 +52,8 @@ func (s *fileSource) List(ctx context.Context, scope Scope, yield func([]sheaf.E
 		return err
 	}
 	if scope.Stamp != nil && scope.Stamp(e.Path) && e.Kind == sheaf.EntryFile {
-		if err := s.stamp(ctx, &e, make([]byte, sampleBytes)); err != nil {
+		err := s.stamp(ctx, &e)
+		if s.config.Versions.flush(); err != nil {
 			return err
 		}
 	}

@@ -38,7 +38,7 @@ type fileStat struct {
 	isToFile bool // a link out of the root whose target is no directory
 	size     int64
 	mtime    int64
-	state    uint64 // key of its inodeState
+	fileKey
 }
 
 // joinPath returns the path of a name in a directory; "" is the root.

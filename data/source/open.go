@@ -144,6 +144,7 @@ func openFile(path string, cfg Config) (Source, error) {
 			s.unfollowed = append(s.unfollowed, own)
 		}
 	}
+	s.initVersions()
 	if err := s.restrict(realPath); err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -26,7 +27,7 @@ const (
 	// minStatBatch is the fewest files of a directory that are worth another goroutine: about a millisecond of work.
 	minStatBatch = 1024
 
-	statxFields = unix.STATX_TYPE | unix.STATX_SIZE | unix.STATX_MTIME | unix.STATX_CTIME | unix.STATX_INO
+	statxFields = unix.STATX_TYPE | unix.STATX_MODE | unix.STATX_SIZE | unix.STATX_MTIME | unix.STATX_CTIME | unix.STATX_INO
 )
 
 // readDir reads a directory of the source, with all fields of its entries.
@@ -151,9 +152,8 @@ func statAt(fd int, name *byte) (fileStat, error) {
 			statxFields, uintptr(unsafe.Pointer(&st)), 0)
 		switch errno {
 		case 0:
-			state := inodeState{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino, int64(st.Size), nanoseconds(st.Mtime),
-				nanoseconds(st.Ctime)}
-			return fileStat{kind: modeKind(uint32(st.Mode)), size: state.size, mtime: state.mtime, state: state.key()}, nil
+			return newLinuxStat(uint32(st.Mode), fileversion.State{Size: int64(st.Size), Modified: nanoseconds(st.Mtime),
+				Changed: nanoseconds(st.Ctime), Inode: st.Ino}), nil
 		case unix.EINTR:
 			continue
 		}

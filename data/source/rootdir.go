@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/sheaf-run/agent/internal/fileversion"
+	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -91,7 +93,9 @@ func newFileStat(info fs.FileInfo) fileStat {
 	if info == nil {
 		return fileStat{}
 	}
-	st := fileStat{kind: sheaf.EntryDevice, size: info.Size(), mtime: info.ModTime().UnixNano(), state: newInodeState(info).key()}
+	st := fileStat{kind: sheaf.EntryDevice, size: info.Size(), mtime: info.ModTime().UnixNano()}
+	number, changed := inode.Version(info) // only clients stamp files, and they need Linux
+	st.fileKey = fileKey{fileversion.State{Size: st.size, Modified: st.mtime, Changed: changed, Inode: number}.Key(), info.Mode()&0o111 != 0}
 	switch mode := info.Mode(); {
 	case mode.IsRegular():
 		st.kind = sheaf.EntryFile

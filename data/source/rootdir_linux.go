@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -72,8 +73,11 @@ func (r *kernelRoot) statWithFlags(path string, flags int) (fileStat, error) {
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return fileStat{}, &os.PathError{Op: "stat", Path: path, Err: err}
 	}
-	state := inodeState{st.Dev, st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
-	return fileStat{kind: modeKind(st.Mode), size: state.size, mtime: state.mtime, state: state.key()}, nil
+	return newLinuxStat(st.Mode, fileversion.State{Size: st.Size, Modified: st.Mtim.Nano(), Changed: st.Ctim.Nano(), Inode: st.Ino}), nil
+}
+
+func newLinuxStat(mode uint32, s fileversion.State) fileStat {
+	return fileStat{kind: modeKind(mode), size: s.Size, mtime: s.Modified, fileKey: fileKey{s.Key(), mode&0o111 != 0}}
 }
 
 func (r *kernelRoot) readlink(path string) (string, error) {

@@ -100,7 +100,7 @@ type Scope struct {
 	// SkipClosed lists a subdirectory without content if tasks cannot enter it either. Otherwise it is an error.
 	SkipClosed bool
 
-	// Stamp reports whether an entry, given relative to the root, needs its [sheaf.Entry.Stamp]; nil means that none does. A source
+	// Stamp reports whether an entry, given relative to the root, needs its stamp and its version; nil means that none does. A source
 	// may have to read the file for it. It is called concurrently.
 	Stamp func(path string) bool
 }
@@ -124,11 +124,11 @@ type File interface {
 type Config struct {
 	Files []Root // for file:// sources
 
-	// StagingDir is where this node may hard-link input files. If it is empty, the stamps of large files miss an edit in place
-	// that keeps their size, modification time and samples.
+	// StagingDir is where this node may hard-link input files. The stamps of 0.10.0 depend on it.
 	StagingDir string
-	// Stamps, unless it is nil, keeps stamps for later processes.
-	Stamps *StampTable
+	// Versions, unless it is nil, keeps what listings have found out for later ones.
+	Versions *VersionTable
+	Stamping Stamping
 
 	// Partition opens what one partition has committed to the output at a job:// URL, also while its run continues. It need not be closed.
 	Partition func(rawURL string, partition int) Source
@@ -196,6 +196,8 @@ type Opener func(rawURL string) (Source, error)
 // Root is a directory that jobs may read, with all files below it.
 type Root struct {
 	Path string // absolute; "/" allows any
+	// Shared says that other nodes have the same files there.
+	Shared bool
 	// Except are paths that the root does not offer, unless it is itself within them.
 	Except []string
 }

@@ -85,10 +85,10 @@ type walker struct {
 	readAhead int        // entries read whose listing has not begun
 	stopped   bool
 
-	batch  []sheaf.Entry // this and the following fields belong to the caller
-	paths  []byte        // of the batch
-	ends   []int         // end of each path in paths
-	states []uint64      // of each entry, if they are stamped
+	batch []sheaf.Entry // this and the following fields belong to the caller
+	paths []byte        // of the batch
+	ends  []int         // end of each path in paths
+	keys  []fileKey     // of each entry, if they are stamped
 }
 
 func (w *walker) stop() {
@@ -249,7 +249,7 @@ func (w *walker) addEntry(ctx context.Context, dir, name string, st *fileStat) e
 	}
 	w.batch = append(w.batch, e)
 	if w.stamp != nil {
-		w.states = append(w.states, st.state)
+		w.keys = append(w.keys, st.fileKey)
 	}
 	if len(w.batch) < BatchEntries {
 		return nil
@@ -268,10 +268,10 @@ func (w *walker) flush(ctx context.Context) error {
 		from = end
 	}
 	if w.stamp != nil {
-		if err := w.source.stampAll(ctx, w.batch, w.states, w.stamp); err != nil {
+		if err := w.source.stampAll(ctx, w.batch, w.keys, w.stamp); err != nil {
 			return err
 		}
-		w.states = w.states[:0]
+		w.keys = w.keys[:0]
 	}
 	err := w.yield(w.batch)
 	w.batch, w.paths, w.ends = w.batch[:0], w.paths[:0], w.ends[:0]

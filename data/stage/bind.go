@@ -1,6 +1,7 @@
 package stage
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -55,6 +57,23 @@ func (l *layout) avoidsLink(input *inputDir, name string) bool {
 	}
 	l.sparedFiles, l.sparedBytes = l.sparedFiles+1, l.sparedBytes+st.Size
 	return true
+}
+
+// linkGuard is a source whose listings may take a hard link for an edit.
+type linkGuard interface {
+	MindsLink(rel string) bool
+	PrepareLink(ctx context.Context, rel string) bool
+}
+
+// mayLink reports whether the file at rel may be linked. It has the source read the file first, unless a mount or a copy is as good.
+func (l *layout) mayLink(input *inputDir, dirFD int, name, rel string) bool {
+	guard, ok := input.in.Source.(linkGuard)
+	var file, dir unix.Stat_t
+	if !ok || !guard.MindsLink(rel) || unix.Fstatat(dirFD, name, &file, unix.AT_SYMLINK_NOFOLLOW) != nil ||
+		file.Size <= source.MaxAwaitedBytes {
+		return true
+	}
+	return !l.wouldBind(file.Size) && unix.Fstat(input.dstFD, &dir) == nil && dir.Dev == file.Dev && guard.PrepareLink(l.ctx, rel)
 }
 
 // bind has an open file mounted on its empty copy, which is in the directory entered last. It reports whether that is possible.

@@ -56,7 +56,7 @@ func settle(f *os.File, waits bool) (key uint64) {
 		}
 		time.Sleep(wait) // nothing signals a tick of the file system's clock
 	}
-	if protectMappings(f, info) != nil || !hasKey(f, s.Key()) {
+	if ProtectMappings(f, info); !hasKey(f, s.Key()) {
 		return 0
 	}
 	return s.Key()

@@ -75,6 +75,13 @@ func (r *Reader) Stop(ctx context.Context) {
 	}
 }
 
+// Abort is like Stop, but waits for nothing.
+func (r *Reader) Abort() {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	r.Stop(ctx)
+}
+
 func (r *Reader) run(ctx context.Context, own *reading) {
 	defer close(own.ended)
 	for isLast := false; !isLast; {

@@ -20,13 +20,14 @@ func hasWeakKey(path string, info fs.FileInfo, s State) bool {
 	return false
 }
 
-// protectMappings has the next write through a mapping move the change time. Linux does that only when a clean page becomes dirty.
-func protectMappings(f *os.File, info fs.FileInfo) error {
+// ProtectMappings has the next write through a mapping move the change time. Linux does that only when a clean page becomes dirty. It is
+// the part of [Settle] for a caller that awaits the clock itself.
+func ProtectMappings(f *os.File, info fs.FileInfo) {
 	conn, err := f.SyscallConn()
-	if err != nil {
-		return err
+	if err != nil { // it is closed, so reading it fails too
+		return
 	}
-	return conn.Control(func(descriptor uintptr) {
+	_ = conn.Control(func(descriptor uintptr) {
 		fd := int(descriptor)
 		// A file system that rejects these calls has no dirty pages, or shows the error to the writer.
 		if netfs.Type(f.Name(), info) == unix.OVERLAYFS_SUPER_MAGIC { // its leases miss mappings, and the other call misses its pages

@@ -7,4 +7,5 @@ import (
 	"os"
 )
 
-func protectMappings(*os.File, fs.FileInfo) error { return nil }
+// ProtectMappings does nothing: only Linux is known to need it.
+func ProtectMappings(*os.File, fs.FileInfo) {}

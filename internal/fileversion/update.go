@@ -39,8 +39,8 @@ type Policy struct {
 type File struct {
 	Path string
 	Info fs.FileInfo
-	// Open may be nil if the caller has the permissions that matter.
-	Open func() (*os.File, error)
+	// Opened is the file at its start, if the caller has opened it.
+	Opened *os.File
 	// IsSettled says that the key needs no [Settle]: that has happened, or the last writer has exited.
 	IsSettled bool
 	// Digest is that of the file with this key, if the caller has read it.
@@ -49,11 +49,12 @@ type File struct {
 	Inspect func(path string) io.Writer
 }
 
-func (f *File) open() (*os.File, error) {
-	if f.Open != nil {
-		return f.Open()
+func (f *File) open() (file *os.File, release func(), err error) {
+	if f.Opened != nil {
+		return f.Opened, func() {}, nil
 	}
-	return Open(f.Path)
+	file, err = Open(f.Path)
+	return file, func() { _ = file.Close() }, err // only read
 }
 
 // Open opens a file for reading. It does not wait if a FIFO has taken its place.
@@ -74,11 +75,11 @@ func Update(ctx context.Context, f File, last Record, p Policy) (Record, error) 
 	isDue := isWeak || now.Size <= p.Limit
 	mustRead := now.Digest == 0 && (isDue && !p.IsLazy || last.Digest != 0 && last.Size == now.Size)
 	if mustRead || !f.IsSettled {
-		file, err := f.open()
+		file, release, err := f.open()
 		if err != nil {
 			return Record{}, err
 		}
-		defer func() { _ = file.Close() }() // only read
+		defer release()
 		if !f.IsSettled && settle(file, now.Size > p.Limit) != key {
 			now.Key, mustRead = 0, mustRead || isDue
 		}
@@ -106,11 +107,11 @@ func Complete(ctx context.Context, f File, r Record, meter *Meter) (Record, erro
 	if r.Digest != 0 || key != r.Key {
 		return r, nil
 	}
-	file, err := f.open()
+	file, release, err := f.open()
 	if err != nil {
 		return r, err
 	}
-	defer func() { _ = file.Close() }() // only read
+	defer release()
 	r.Digest, err = f.read(ctx, file, key, meter.ifWeak(isWeak))
 	return r, err
 }

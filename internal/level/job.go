@@ -11,7 +11,9 @@ type JobFeature struct {
 
 // JobFeatures are those above the [Floor], the highest level first. A default must not be one, because pools, regions and returning
 // clients may still be at the floor.
-var JobFeatures []JobFeature
+var JobFeatures = []JobFeature{
+	{Versions, "jobs with by_time", func(j *sheaf.Job) bool { return j.ByTime }},
+}
 
 // ForJob returns the level that a job requires, and the feature that requires it. It returns [First] for a job that all agents can run.
 func ForJob(j *sheaf.Job) (required int, feature string) {

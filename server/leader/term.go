@@ -153,7 +153,8 @@ func New(c Config) *Term {
 		CheckListing: func(ctx context.Context, r *state.Run) error {
 			return placement.CompareUnshared(ctx, env.Snapshot(), r, c.Node)
 		},
-		Federation: federation, ConnectRegion: func(region string) (*grpc.ClientConn, error) { return c.Federation.Connect(region) },
+		SparesOldStamps: func(snap *state.Snapshot, r *state.Run) bool { return reuse.SparesOldStamps(c.Store, snap, r.Job, r) },
+		Federation:      federation, ConnectRegion: func(region string) (*grpc.ClientConn, error) { return c.Federation.Connect(region) },
 	})
 	plans := planner.New(t, env.Snapshot, t.placed)
 	t.Liveness = liveness.NewMonitor(env, liveness.Config{

@@ -5,6 +5,7 @@ package reuse
 
 import (
 	"context"
+	"slices"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -117,7 +118,7 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, nodes Nod
 	}
 	for first := 0; first < n; first += blockLen {
 		b := newBlock(available, first, min(blockLen, n-first))
-		if err := b.search(ctx, m, r, id.Stamp != 0, sources); err != nil {
+		if err := b.search(ctx, m, r, sources); err != nil {
 			return err
 		}
 		if err := yield(b.matches()); err != nil {
@@ -127,27 +128,24 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, nodes Nod
 	return nil
 }
 
-// search finds the block's partitions in the sources. If both manifests have stamps, these must be equal, too.
-func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped bool, sources []*state.Run) error {
-	if !stamped {
-		return b.searchUnstamped(ctx, m, r, nil, sources)
-	}
-	var withStamps, without []*state.Run
+// search finds the block's partitions in the sources, each by the most exact method that it supports.
+func (b *block) search(ctx context.Context, m manifests, r *state.Run, sources []*state.Run) error {
+	var groups [byPrint + 1][]*state.Run
 	for _, source := range sources {
-		b.addSource(source)
-		b.matchEqualChunks(r, source)
+		if b.addSource(source); m.method != byPrint {
+			b.matchEqualChunks(r, source)
+		}
 		if b.remaining == 0 {
 			return nil
 		}
-		id, err := m.id(ctx, source, 0)
+		pair, err := m.against(source)
 		if err != nil {
 			return err
 		}
-		if id.Stamp == 0 {
-			without = append(without, source)
+		groups[pair.method] = append(groups[pair.method], source)
+		if pair.method != m.method || m.method == byPrint {
 			continue
 		}
-		withStamps = append(withStamps, source)
 		if b.wanted == nil {
 			if err := b.index(ctx, m, r); err != nil {
 				return err
@@ -157,26 +155,48 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 			return err
 		}
 	}
-	if len(without) == 0 {
-		return nil
-	}
-	return b.searchUnstamped(ctx, m, r, withStamps, without)
-}
-
-// searchUnstamped finds partitions in the sources by their fingerprints alone. It skips fingerprints found in withStamps.
-func (b *block) searchUnstamped(ctx context.Context, m manifests, r *state.Run, withStamps, sources []*state.Run) error {
-	b.ignoreStamps, b.outputs.trusted = true, m.trusted
-	if err := b.index(ctx, m, r); err != nil {
-		return err
-	}
-	for _, source := range withStamps {
-		// If it has a fingerprint that is still wanted, the stamp has changed or the output is gone.
-		if err := m.all(ctx, source, func(_ int, id shard.ID) bool { delete(b.wanted, b.key(id)); return true }); err != nil {
+	for how := min(m.method+1, byPrint); how <= byPrint && b.remaining > 0; how++ {
+		if len(groups[how]) == 0 {
+			continue
+		}
+		if err := b.exclude(ctx, m.by(byPrint), r, slices.Concat(groups[:how]...)); err != nil {
+			return err
+		}
+		if err := b.searchAll(ctx, m.by(how), r, groups[how]); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// exclude gives up the partitions whose fingerprints some sources have. A more exact method has found a change, or no output.
+func (b *block) exclude(ctx context.Context, m manifests, r *state.Run, sources []*state.Run) error {
+	if len(sources) == 0 {
+		return nil
+	}
+	err := b.index(ctx, m, r)
+	for i := 0; err == nil && i < len(sources); i++ {
+		err = m.all(ctx, sources[i], func(_ int, id shard.ID) bool {
+			for slot := b.wanted[id]; slot > 0; slot = b.next[slot-1] {
+				b.excluded[slot-1] = true
+			}
+			delete(b.wanted, id)
+			return true
+		})
+	}
+	return err
+}
+
+// searchAll searches sources that have one method.
+func (b *block) searchAll(ctx context.Context, m manifests, r *state.Run, sources []*state.Run) error {
+	if m.method == byPrint {
+		b.outputs.trusted = m.trusted
+	}
+	if err := b.index(ctx, m, r); err != nil {
+		return err
+	}
 	for _, source := range sources {
-		if !m.trusted(source) {
+		if m.method == byPrint && !m.trusted(source) {
 			continue
 		}
 		b.addSource(source)
@@ -196,25 +216,17 @@ type block struct {
 	next      map[uint32]uint32   // the next partition with the same key, plus 1
 	sources   []*state.Run
 	locations []location // by index in the block
-
-	ignoreStamps bool
+	excluded  []bool     // likewise
 }
 
 // location identifies a matching partition: the index in sources plus 1, and the partition there.
 type location struct{ source, partition uint32 }
 
 func newBlock(origins outputs, first, n int) *block {
-	return &block{outputs: origins, first: first, remaining: n, locations: make([]location, n)}
+	return &block{outputs: origins, first: first, remaining: n, locations: make([]location, n), excluded: make([]bool, n)}
 }
 
 func (b *block) len() int { return len(b.locations) }
-
-func (b *block) key(id shard.ID) shard.ID {
-	if b.ignoreStamps {
-		id.Stamp = 0
-	}
-	return id
-}
 
 // index reads the IDs of the partitions that were not found yet.
 func (b *block) index(ctx context.Context, m manifests, r *state.Run) error {
@@ -223,14 +235,14 @@ func (b *block) index(ctx context.Context, m manifests, r *state.Run) error {
 }
 
 func (b *block) want(p int, id shard.ID) bool {
-	i, f := uint32(p-b.first), b.key(id)
-	if b.locations[i].source > 0 {
+	i := uint32(p - b.first)
+	if b.locations[i].source > 0 || b.excluded[i] {
 		return true
 	}
-	if same, ok := b.wanted[f]; ok {
+	if same, ok := b.wanted[id]; ok {
 		b.next[i] = same
 	}
-	b.wanted[f] = i + 1
+	b.wanted[id] = i + 1
 	return true
 }
 
@@ -263,7 +275,7 @@ func (b *block) matchEqualChunks(r, source *state.Run) {
 
 // offer reports that partition q of the newest source has an ID. It returns whether partitions are left.
 func (b *block) offer(q int, id shard.ID) bool {
-	slot := b.wanted[b.key(id)]
+	slot := b.wanted[id]
 	for slot > 0 && b.locations[slot-1].source > 0 {
 		slot = b.next[slot-1]
 	}

@@ -1,8 +1,10 @@
 package reuse
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
@@ -31,18 +33,19 @@ type Line struct {
 // fingerprints. An image or module is resolved only when the job runs, so Diff assumes that it has not changed.
 func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, job *sheaf.Job, manifest [][]byte,
 	yield func(Line) error) error {
-	d := &differ{yield: yield, available: map[shard.ID]partitionRef{}, unavailable: map[shard.ID]string{},
-		stamped: map[shard.Fingerprint]*state.Run{}}
+	d := &differ{yield: yield, available: map[comparedID]partitionRef{}, unavailable: map[comparedID]string{},
+		stamped: map[comparedID]*state.Run{}, hasSamePrograms: map[*state.Run]bool{}}
 	m := newManifests(store, job)
 	d.indexed = m.indexed && job.Split != nil
-	partitions, stamped := 0, false
+	partitions := 0
 	for _, chunk := range manifest {
-		_, ids, err := m.decode(chunk)
+		_, prints, err := shard.Fingerprints(chunk)
 		if err != nil {
 			return err
 		}
-		m.programsMs = max(m.programsMs, shard.ProgramsModifiedMs(chunk))
-		partitions, stamped = partitions+len(ids), stamped || len(ids) > 0 && ids[0].Stamp != 0
+		if partitions += len(prints); len(prints) > 0 {
+			m.programsMs, m.method = max(m.programsMs, shard.ProgramsModifiedMs(chunk)), max(m.method, chunkMethod(chunk))
+		}
 	}
 	earlier := Earlier(snap, job.Namespace, job.Name, nil)
 	switch {
@@ -57,7 +60,7 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, 
 		if ids, err := snap.PinnedUpstream(job); job.IsDownstream() && err == nil {
 			d.outputs.upstream = snap.Upstream(ids)
 		}
-		if err := d.index(ctx, m, d.outputs, earlier, sheaf.TaskKey(planned), stamped); err != nil {
+		if err := d.index(ctx, m, d.outputs, earlier, sheaf.TaskKey(planned)); err != nil {
 			return err
 		}
 		if changed := changedFacts(job, Facts(d.last), planned); len(changed) > 0 {
@@ -68,15 +71,16 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, 
 	}
 	for _, chunk := range manifest {
 		first, ids, err := m.decode(chunk)
-		if err != nil {
+		_, withTimes, firstErr := m.by(byStamp).decode(chunk)
+		if err = cmp.Or(err, firstErr); err != nil {
 			return err
 		}
 		for i, id := range ids {
-			d.classify(first+i, id)
+			d.classify(first+i, d.choose(comparedID{m.method, id}, withTimes[i]))
 		}
 	}
 	if len(d.unknown) > 0 {
-		if err := d.compareAtoms(ctx, store, manifest); err != nil {
+		if err := d.compareAtoms(ctx, m, manifest); err != nil {
 			return err
 		}
 	}
@@ -88,6 +92,24 @@ type partitionRef struct {
 	partition int
 }
 
+// comparedID is an ID by some method.
+type comparedID struct {
+	method method
+	shard.ID
+}
+
+func (id comparedID) withoutStamp() comparedID {
+	id.Stamp = 0
+	return id
+}
+
+// unexplained is a partition whose atoms have to be compared.
+type unexplained struct {
+	line int
+	// editedSince, unless it is nil, has had the same names, sizes and programs. So the content or the mode of a file has changed.
+	editedSince *state.Run
+}
+
 type differ struct {
 	yield         func(Line) error
 	commonReasons []string // why every partition runs
@@ -95,35 +117,43 @@ type differ struct {
 	last          *state.Run
 	outputs       outputs
 	indexed       bool // as in manifests
-	available     map[shard.ID]partitionRef
-	unavailable   map[shard.ID]string // partitions that ran before without an output, and why they have none
+	available     map[comparedID]partitionRef
+	unavailable   map[comparedID]string // partitions that ran before without an output, and why they have none
 
-	stamped map[shard.Fingerprint]*state.Run // the newest run that has the fingerprint with a stamp
+	stamped         map[comparedID]*state.Run // the newest run that has the fingerprint with a stamp
+	hasSamePrograms map[*state.Run]bool
+	// exact has the first fingerprints of the runs that are compared by version, if others are not. See block.exclude.
+	exact map[shard.Fingerprint]bool
 
 	lines   []Line
-	unknown []int // indexes in lines of the partitions whose atoms have to be compared
+	unknown []unexplained
 }
 
-// index records the partitions that runs of the same task have produced or attempted. stamped is set if the planned manifest has stamps.
-func (d *differ) index(ctx context.Context, m manifests, origins outputs, earlier []*state.Run, key [32]byte, stamped bool) error {
-	full := func() bool { return len(d.available)+len(d.unavailable)+len(d.stamped) >= maxIndexed }
+// index records the partitions that runs of the same task have produced or attempted.
+func (d *differ) index(ctx context.Context, own manifests, origins outputs, earlier []*state.Run, key [32]byte) error {
+	full := func() bool { return len(d.available)+len(d.unavailable)+len(d.stamped)+len(d.exact) >= maxIndexed }
+	var byVersions []*state.Run
+	hasOthers := false
 	for n, r := range earlier {
 		if n >= maxSources || full() {
-			return nil
+			break
 		}
 		if Key(r) != key {
 			continue
 		}
-		trusted := m.trusted(r)
-		err := m.all(ctx, r, func(p int, id shard.ID) bool {
-			switch {
-			case !stamped || id.Stamp == 0:
-				id.Stamp = 0
-				if !trusted {
-					return false
-				}
-			case d.stamped[id.Print] == nil:
-				d.stamped[id.Print] = r
+		m, err := own.against(r)
+		if err != nil {
+			return err
+		}
+		if m.method == byVersion {
+			byVersions, d.hasSamePrograms[r] = append(byVersions, r), m.hasSamePrograms(r)
+		} else if hasOthers = true; m.method == byPrint && !m.trusted(r) {
+			continue
+		}
+		err = m.all(ctx, r, func(p int, plain shard.ID) bool {
+			id := comparedID{m.method, plain}
+			if m.method != byPrint && d.stamped[id.withoutStamp()] == nil {
+				d.stamped[id.withoutStamp()] = r
 			}
 			switch {
 			case origins.available(r, p):
@@ -139,14 +169,36 @@ func (d *differ) index(ctx context.Context, m manifests, origins outputs, earlie
 			return err
 		}
 	}
+	d.exact = map[shard.Fingerprint]bool{}
+	for i := 0; hasOthers && i < len(byVersions); i++ {
+		err := own.by(byPrint).all(ctx, byVersions[i], func(_ int, id shard.ID) bool {
+			d.exact[id.Print] = true
+			return !full()
+		})
+		if err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
-// classify decides whether the next partition would run.
-func (d *differ) classify(p int, f shard.ID) {
-	if d.stamped[f.Print] == nil {
-		f.Stamp = 0
+// choose returns the ID that decides about a partition, given its most exact one and its first.
+func (d *differ) choose(best comparedID, first shard.ID) comparedID {
+	isKnown := func(id comparedID) bool { return d.available[id].run != nil || d.unavailable[id] != "" }
+	stamped, bare := comparedID{byStamp, first}, comparedID{byPrint, first}.withoutStamp()
+	switch {
+	case isKnown(best), d.exact[first.Print]:
+		return best
+	case d.stamped[stamped.withoutStamp()] != nil:
+		return stamped
+	case isKnown(bare):
+		return bare
 	}
+	return best
+}
+
+// classify decides whether the next partition would run.
+func (d *differ) classify(p int, f comparedID) {
 	m, isAvailable := d.available[f]
 	if isAvailable && d.outputs.mayHaveInput(p, m.run, m.partition) {
 		if n := len(d.lines) - 1; n >= 0 && d.lines[n].From == m.run.ID && d.lines[n].Last == p-1 &&
@@ -158,6 +210,7 @@ func (d *differ) classify(p int, f shard.ID) {
 		return
 	}
 	var reasons []string
+	changedSince := d.stamped[f.withoutStamp()]
 	switch {
 	case d.commonReasons != nil:
 		reasons = d.commonReasons
@@ -167,11 +220,11 @@ func (d *differ) classify(p int, f shard.ID) {
 		reasons = []string{d.unavailable[f]}
 	case d.taskChange != "":
 		reasons = []string{d.taskChange}
-	case d.stamped[f.Print] != nil:
-		reasons = []string{stampChanged(d.stamped[f.Print])}
+	case changedSince != nil && !d.hasSamePrograms[changedSince]:
+		reasons = []string{stampChanged(changedSince)}
 	}
 	if reasons == nil {
-		d.unknown = append(d.unknown, len(d.lines))
+		d.unknown = append(d.unknown, unexplained{len(d.lines), changedSince})
 	} else if n := len(d.lines) - 1; n >= 0 && len(d.lines[n].Reasons) == 1 && d.lines[n].Reasons[0] == reasons[0] &&
 		d.lines[n].Last == p-1 {
 		d.lines[n].Last = p
@@ -181,7 +234,11 @@ func (d *differ) classify(p int, f shard.ID) {
 }
 
 // compareAtoms compares the atoms of partitions that run with the atoms that the last run read.
-func (d *differ) compareAtoms(ctx context.Context, store Chunks, manifest [][]byte) error {
+func (d *differ) compareAtoms(ctx context.Context, own manifests, manifest [][]byte) error {
+	m, err := own.against(d.last)
+	if err != nil {
+		return err
+	}
 	index := make([]shard.Extent, len(manifest))
 	for i, chunk := range manifest {
 		first, prints, err := shard.Fingerprints(chunk)
@@ -190,13 +247,13 @@ func (d *differ) compareAtoms(ctx context.Context, store Chunks, manifest [][]by
 		}
 		index[i] = shard.Extent{First: first, Count: len(prints)}
 	}
-	wanted := map[string]string{} // identities by path in the last run; "-" if the path did not exist
-	scan := func(yield func(line *Line, v *shard.View)) error {
-		for _, i := range d.unknown {
-			line := &d.lines[i]
+	wanted := map[string]formerAtom{} // by path
+	scan := func(yield func(u unexplained, v *shard.View)) error {
+		for _, u := range d.unknown {
+			line := &d.lines[u.line]
 			from, to := shard.Select(index, line.First, 1)
 			if err := shard.Scan(manifest[from:to], line.First, 1, func(v *shard.View) error {
-				yield(line, v)
+				yield(u, v)
 				return ctx.Err()
 			}); err != nil {
 				return err
@@ -204,24 +261,40 @@ func (d *differ) compareAtoms(ctx context.Context, store Chunks, manifest [][]by
 		}
 		return nil
 	}
-	err := scan(func(_ *Line, v *shard.View) {
+	err = scan(func(_ unexplained, v *shard.View) {
 		for i := range v.Atoms {
 			if len(wanted) < maxAtomLookups {
-				wanted[v.Atoms[i].Path] = "-"
+				wanted[v.Atoms[i].Path] = formerAtom{}
 			}
 		}
 	})
 	if err != nil {
 		return err
 	}
-	if err := d.loadPreviousAtoms(ctx, store, wanted); err != nil {
+	if err := d.loadPreviousAtoms(ctx, m, wanted); err != nil {
 		return err
 	}
-	return scan(func(line *Line, v *shard.View) { line.Reasons = d.compare(v, wanted) })
+	return scan(func(u unexplained, v *shard.View) { d.lines[u.line].Reasons = d.compare(m, v, wanted, u.editedSince) })
+}
+
+// formerAtom is an atom of the last run.
+type formerAtom struct {
+	exists   bool
+	size     int64
+	identity string
+}
+
+// newFormerAtom returns what is compared of an atom. isDigest says that its identity has no time.
+func newFormerAtom(a *shard.Atom) (_ formerAtom, isDigest bool) {
+	identity := a.Identity()
+	if sheaf.IsPiece(identity) {
+		identity, isDigest = sheaf.PieceContent(identity)
+	}
+	return formerAtom{true, a.Size, identity}, isDigest
 }
 
 // loadPreviousAtoms looks up the atoms that the last run read at the wanted paths.
-func (d *differ) loadPreviousAtoms(ctx context.Context, store Chunks, wanted map[string]string) error {
+func (d *differ) loadPreviousAtoms(ctx context.Context, store Chunks, wanted map[string]formerAtom) error {
 	var chunks [][]byte
 	m := d.last.Manifest
 	for seq := range m.Chunks {
@@ -240,7 +313,7 @@ func (d *differ) loadPreviousAtoms(ctx context.Context, store Chunks, wanted map
 		err = shard.Scan(chunks, int(first), int(count), func(v *shard.View) error {
 			for i := range v.Atoms {
 				if _, ok := wanted[v.Atoms[i].Path]; ok {
-					wanted[v.Atoms[i].Path] = v.Atoms[i].Identity()
+					wanted[v.Atoms[i].Path], _ = newFormerAtom(&v.Atoms[i])
 				}
 			}
 			return ctx.Err()
@@ -253,16 +326,21 @@ func (d *differ) loadPreviousAtoms(ctx context.Context, store Chunks, wanted map
 	return nil
 }
 
-// compare lists the atoms of a partition that are new or changed since the last run.
-func (d *differ) compare(v *shard.View, previous map[string]string) []string {
-	var added, changed []string
+// compare lists the atoms of a partition that are new or changed since the last run. Manifests have no version for each atom, so one with
+// another time is named only if nothing else explains the difference.
+func (d *differ) compare(m manifests, v *shard.View, previous map[string]formerAtom, editedSince *state.Run) []string {
+	var added, changed, touched []string
 	for i := range v.Atoms {
 		a := &v.Atoms[i]
+		isLocal := func(in sheaf.Input) bool { return (in.Name == a.Input || a.Input == "") && shard.IsLocal(in) }
+		now, isDigest := newFormerAtom(a)
 		switch before, checked := previous[a.Path]; {
-		case !checked:
-		case before == "-":
+		case !checked, before == now:
+		case !before.exists:
 			added = append(added, a.Path)
-		case before != a.Identity():
+		case m.method == byVersion && before.size == now.size && !isDigest && slices.ContainsFunc(m.job.Inputs, isLocal):
+			touched = append(touched, a.Path)
+		default:
 			changed = append(changed, a.Path)
 		}
 	}
@@ -276,6 +354,12 @@ func (d *differ) compare(v *shard.View, previous map[string]string) []string {
 	switch {
 	case reasons != nil:
 		return reasons
+	case editedSince != nil && len(touched) == 1:
+		return []string{"changed: " + touched[0]}
+	case editedSince != nil && len(touched) > 1:
+		return []string{"changed: at least one of " + summarizePaths(touched)}
+	case editedSince != nil:
+		return []string{stampChanged(editedSince)}
 	case d.indexed:
 		return []string{"the task reads the number of its partition, and run " + string(d.last.ID) + " had other data under this one"}
 	case d.last.Job.Split.Columns() != nil:

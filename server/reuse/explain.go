@@ -29,14 +29,15 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Node
 		return []string{NoEarlierRun}, nil
 	}
 	m := newManifests(store, r.Job)
-	d := &differ{last: earlier[0], indexed: m.indexed && r.Job.Split != nil, lines: []Line{{First: p, Last: p}}, unknown: []int{0}}
+	d := &differ{last: earlier[0], indexed: m.indexed && r.Job.Split != nil, lines: []Line{{First: p, Last: p}}}
 	if _, reused := r.ReusedRangeAt(p); reused && !r.IsDownstream() {
 		return []string{"its reused output was lost, so it ran again"}, nil
 	}
 	if _, err := m.loadStart(r); err != nil {
 		return nil, err
 	}
-	outcome, err := previousOutcome(ctx, m, newOutputs(snap, nodes, m), r, p, earlier)
+	outcome, editedSince, err := previousOutcome(ctx, m, newOutputs(snap, nodes, m), r, p, earlier)
+	d.unknown = []unexplained{{0, editedSince}}
 	if err != nil || outcome != "" {
 		return []string{outcome}, err
 	}
@@ -58,7 +59,7 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Node
 		}
 		chunks = append(chunks, chunk)
 	}
-	if err := d.compareAtoms(ctx, store, chunks); err != nil {
+	if err := d.compareAtoms(ctx, m, chunks); err != nil {
 		return nil, err
 	}
 	return d.lines[0].Reasons, nil
@@ -77,26 +78,33 @@ func changedFacts(job *sheaf.Job, before, after []sheaf.TaskFact) []string {
 }
 
 // previousOutcome describes how the same partition ended in earlier runs of the same task, or returns "" if there was
-// none.
-func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state.Run, p int,
-	earlier []*state.Run) (reasons string, err error) {
-	wanted, err := m.id(ctx, r, p)
-	if err != nil || wanted == (shard.ID{}) {
-		return "", err
-	}
+// none. editedSince is as in unexplained.
+func previousOutcome(ctx context.Context, own manifests, origins outputs, r *state.Run, p int,
+	earlier []*state.Run) (reasons string, editedSince *state.Run, err error) {
 	key := Key(r)
 	for n, x := range earlier {
-		if n == maxSources || reasons != "" {
+		if n == maxSources || reasons != "" || editedSince != nil {
 			break
 		}
 		if Key(x) != key {
 			continue
 		}
+		m, err := own.against(x)
+		if err != nil {
+			return "", nil, err
+		}
+		wanted, err := m.id(ctx, r, p)
+		if err != nil || wanted == (shard.ID{}) {
+			return "", nil, err
+		}
 		if err := m.all(ctx, x, func(q int, id shard.ID) bool {
-			if id.Print != wanted.Print {
+			switch {
+			case id.Print != wanted.Print:
 				return true
-			}
-			if stamped := id.Stamp != 0 && wanted.Stamp != 0; stamped && id != wanted || !stamped && !m.trusted(x) {
+			case id != wanted && m.method == byVersion && m.hasSamePrograms(x):
+				editedSince = x
+				return false
+			case id != wanted, m.method == byPrint && !m.trusted(x):
 				reasons = stampChanged(x)
 				return false
 			}
@@ -113,10 +121,10 @@ func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state
 			}
 			return false
 		}); err != nil {
-			return "", err
+			return "", nil, err
 		}
 	}
-	return reasons, nil
+	return reasons, editedSince, nil
 }
 
 // stampChanged explains why a partition runs although an earlier run has its fingerprint.

@@ -63,7 +63,8 @@ type manifests struct {
 	job     *sheaf.Job
 	indexed bool // the task reads the index of its partition from a variable
 
-	programsMs int64 // of the job's manifest: see shard.ProgramsModifiedMs
+	programsMs int64  // of the job's manifest: see shard.ProgramsModifiedMs
+	method     method // selects the IDs; at first the lowest that the job's manifest supports
 }
 
 func newManifests(chunks Chunks, job *sheaf.Job) manifests {
@@ -72,7 +73,14 @@ func newManifests(chunks Chunks, job *sheaf.Job) manifests {
 
 // decode returns the IDs in a chunk, and the partition of the first.
 func (m manifests) decode(chunk []byte) (first int, ids []shard.ID, err error) {
-	first, ids, err = shard.IDs(chunk)
+	if m.method == byVersion {
+		first, ids, err = shard.VersionedIDs(chunk)
+	} else {
+		first, ids, err = shard.IDs(chunk)
+	}
+	for i := 0; m.method == byPrint && i < len(ids); i++ {
+		ids[i].Stamp = 0
+	}
 	if m.indexed {
 		for i := range ids {
 			b := ids[i].Print[:]
@@ -120,7 +128,7 @@ func (m manifests) id(ctx context.Context, r *state.Run, p int) (id shard.ID, er
 	return id, err
 }
 
-// loadStart sets programsMs from a run of the job. It returns the ID of its first partition, like id.
+// loadStart sets programsMs and method from a run of the job. It returns the ID of its first partition, like id.
 func (m *manifests) loadStart(r *state.Run) (first shard.ID, err error) {
 	if len(r.Manifest.Chunks) == 0 {
 		return first, nil
@@ -129,12 +137,15 @@ func (m *manifests) loadStart(r *state.Run) (first shard.ID, err error) {
 	if err != nil {
 		return first, err
 	}
-	m.programsMs = shard.ProgramsModifiedMs(chunk)
+	m.programsMs, m.method = shard.ProgramsModifiedMs(chunk), chunkMethod(chunk)
 	_, ids, err := m.decode(chunk)
 	if len(ids) > 0 {
 		first = ids[0]
 	}
 	if r.Spread == nil || err != nil {
+		return first, err
+	}
+	if m.method, err = findMethod(m, r); err != nil {
 		return first, err
 	}
 	for _, p := range r.Spread.Parts { // another region may have listed the first
@@ -145,6 +156,13 @@ func (m *manifests) loadStart(r *state.Run) (first shard.ID, err error) {
 		}
 	}
 	return first, err
+}
+
+// hasSamePrograms reports whether the files of the command line were as they are now when an earlier run was split.
+func (m manifests) hasSamePrograms(earlier *state.Run) bool {
+	other := m
+	_, err := other.loadStart(earlier)
+	return err == nil && other.programsMs == m.programsMs
 }
 
 // trusted reports whether an earlier run can be compared by fingerprints alone. It must have begun after the job's programs were modified.

@@ -73,6 +73,8 @@ type HubConfig struct {
 	Unstarted func(node sheaf.NodeID, lost *wire.Executions) *wire.Executions
 	// CheckListing returns an error if a run must not begin with the files that one node has listed. It may be nil.
 	CheckListing func(context.Context, *state.Run) error
+	// SparesOldStamps returns that of the spec for a run's split. It may be nil.
+	SparesOldStamps func(*state.Snapshot, *state.Run) bool
 	// Holders returns the nodes to which transient clients may push results.
 	Holders func(*state.Snapshot) []*state.Node
 	// AwaitSeal returns the command that seals a result, or nil if the run still waits for its copies.

@@ -508,7 +508,9 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 		s.specs[run] = version
 	} else if !r.Job.Splits() {
 		s.specs[run] = version
-	} // the split uses this spec; the partitions get another one that names the manifest
+	} else { // the split uses this spec; the partitions get another one that names the manifest
+		spec.SparesOldStamps = r.Job.Reuse && s.hub.SparesOldStamps != nil && s.hub.SparesOldStamps(snap, r)
+	}
 	if s.region != "" {
 		s.describeShare(spec, snap, r)
 	}

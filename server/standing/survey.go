@@ -153,7 +153,7 @@ func (p *Poller) surveyGroup(ctx context.Context, group inputGroup, reads []shea
 	if err != nil {
 		return nil, fmt.Errorf("encode the job: %w", err)
 	}
-	req := &wire.SurveyRequest{JobJson: jobJSON, Inputs: group.inputs}
+	req := &wire.SurveyRequest{JobJson: jobJSON, Inputs: group.inputs, Versions: p.Snapshot().Level() >= level.Versions}
 	if group.region == "" {
 		return p.surveyLocal(ctx, group.job, req, reads, j)
 	}
@@ -170,7 +170,7 @@ func (p *Poller) surveyGroup(ctx context.Context, group inputGroup, reads []shea
 
 // SurveyForRegion has a node survey inputs of a job for the trigger of another region.
 func (p *Poller) SurveyForRegion(ctx context.Context, job *sheaf.Job, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
-	return p.surveyLocal(ctx, job, &wire.SurveyRequest{JobJson: req.JobJson, Inputs: req.Inputs}, nil, &polledJob{})
+	return p.surveyLocal(ctx, job, &wire.SurveyRequest{JobJson: req.JobJson, Inputs: req.Inputs, Versions: req.Versions}, nil, &polledJob{})
 }
 
 // surveyLocal has the nodes of this region that must do so answer req, with permission to read the results of the runs in reads.

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/state"
@@ -49,6 +51,8 @@ func (p *Poller) surveyEach(
 ) (*wire.SurveyReply, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	req = proto.CloneOf(req)
+	req.OldStamps = len(nodes) > 1 // see combine
 	snap, replies, errs := p.Snapshot(), make([]*wire.SurveyReply, len(nodes)), make([]error, len(nodes))
 	limitWait := sync.OnceValue(func() *time.Timer { return time.AfterFunc(stragglerTimeout, cancel) })
 	var wg sync.WaitGroup
@@ -86,25 +90,34 @@ func (p *Poller) surveyEach(
 	return combine(all, len(req.Inputs)), nil
 }
 
-// combine returns the reply of all nodes together. An input has its marker once it has it on each of them.
+// combine returns the reply of all nodes together. An input has its marker once it has it on each of them. The old stamps are
+// part of the digest, so they have to stay. The versions become its stamp, once all nodes send them.
 func combine(replies nodeReplies, inputs int) *wire.SurveyReply {
 	ids := slices.Sorted(maps.Keys(replies))
 	if len(ids) == 1 {
 		return replies[ids[0]]
 	}
-	all := &wire.SurveyReply{Digest: make([][]byte, inputs), Matched: make([]uint64, inputs)}
+	all := &wire.SurveyReply{Digest: make([][]byte, inputs), Stamp: make([][]byte, inputs), Matched: make([]uint64, inputs)}
 	for i := range inputs {
-		sum, isReady := sha256.New(), true
+		sum, versions, isReady, haveVersions := sha256.New(), sha256.New(), true, true
 		for _, id := range ids {
 			r := replies[id]
+			var stamp []byte
 			if i < len(r.Stamp) {
-				sum.Write(r.Stamp[i])
+				stamp = r.Stamp[i]
 			}
+			old := min(len(stamp), sha256.Size)
+			sum.Write(stamp[:old])
+			versions.Write(stamp[old:])
+			haveVersions = haveVersions && len(stamp) > old
 			_, _ = fmt.Fprintf(sum, "%s %x\n", id, r.Digest[i]) // never fails
 			all.Matched[i], isReady = all.Matched[i]+r.Matched[i], isReady && len(r.Digest[i]) > 0
 		}
 		if isReady {
 			all.Digest[i] = sum.Sum(nil)
+		}
+		if isReady && haveVersions {
+			all.Stamp[i] = versions.Sum(nil)[:sheaf.VersionsDigestBytes]
 		}
 	}
 	return all

@@ -1,7 +1,6 @@
 package deps
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"io/fs"
@@ -168,10 +167,8 @@ func (c *Contents) Flush() error {
 
 // Close ends the reading in the background, and calls Flush.
 func (c *Contents) Close() error {
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	c.due.Stop(ended)
-	c.large.Stop(ended)
+	c.due.Abort()
+	c.large.Abort()
 	return c.Flush()
 }
 

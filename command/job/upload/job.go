@@ -60,7 +60,7 @@ func (s jobSender) resolve(ctx context.Context, job *sheaf.Job) error {
 			return sheaf.Invalid.Errorf("cannot upload input %q: an upload never changes, so it would trigger no run", in.Name).
 				WithField("upload").WithHint("leave it out of on_change, or let the clients read it")
 		}
-		source, err := s.send(ctx, "input "+in.Name, Tree{Root: LocalPath(in.Source), readers: s.readers[in.Source]})
+		source, err := s.send(ctx, "input "+in.Name, Tree{Root: LocalPath(in.Source), ByTime: job.ByTime, readers: s.readers[in.Source]})
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -151,7 +152,7 @@ func (k *Keeper) copyToSpool(local string) (*io.SectionReader, error) {
 		}
 		_ = os.Remove(k.spool.Name()) // so that a kill leaves nothing; on Windows, Close removes it
 	}
-	f, err := os.OpenFile(local, openFlags, 0)
+	f, err := fileversion.Open(local)
 	if err != nil {
 		return nil, err
 	}

@@ -8,32 +8,16 @@ import (
 	"os"
 	"runtime"
 	"sync"
-	"syscall"
-	"time"
 
-	"github.com/sheaf-run/agent/internal/inode"
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // fileStat has the attributes that change with a file. For an entry that is not a local file, only size is set.
 type fileStat struct {
-	size, mtime  int64
-	ctime, inode int64 // ctime is mtime where the system has none
-}
-
-// The resolutions of file times: those of kernels, and of file systems that store whole seconds.
-const (
-	fineResolution   = 20 * time.Millisecond
-	coarseResolution = 2 * time.Second
-)
-
-// settled reports whether any change after now would give the file another stat.
-func (s fileStat) settled(now time.Time) bool {
-	resolution := fineResolution
-	if isRound := s.ctime%int64(10*time.Millisecond) == 0; isRound {
-		resolution = coarseResolution
-	}
-	return now.Sub(time.Unix(0, s.ctime)) > resolution
+	size, mtime int64
+	key         uint64
+	isWeak      bool
 }
 
 // looksExecutable reports whether the beginning of a file makes it executable. Only Windows needs this: it has no such permission.
@@ -46,13 +30,14 @@ const bufferBytes = 256 << 10
 
 var buffers = sync.Pool{New: func() any { return new([bufferBytes]byte) }}
 
-// read passes the section's bytes to consume. It returns a *changedError unless the file is still unchanged afterwards.
-func (s section) read(ctx context.Context, unchanged func(fileStat) bool, consume func([]byte) error) error {
+// read passes the section's bytes to consume. It returns a *changedError unless the file is still unchanged afterwards. prepare
+// gets a local file first, and may be nil.
+func (s section) read(ctx context.Context, prepare func(*os.File), unchanged func(fileStat) bool, consume func([]byte) error) error {
 	o := s.member.origin
 	name, open := s.member.Path, o.Open
 	if open == nil {
 		name = o.localPath(name)
-		open = func() (io.ReadCloser, error) { return os.OpenFile(name, openFlags, 0) }
+		open = func() (io.ReadCloser, error) { return fileversion.Open(name) }
 	}
 	failure := func(err error) error {
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -65,6 +50,9 @@ func (s section) read(ctx context.Context, unchanged func(fileStat) bool, consum
 		return failure(err)
 	}
 	defer r.Close()
+	if f, ok := r.(*os.File); ok && o.Open == nil && prepare != nil {
+		prepare(f)
+	}
 	if seeker, ok := r.(io.Seeker); ok && s.offset > 0 {
 		_, err = seeker.Seek(s.offset, io.SeekCurrent)
 	} else if s.offset > 0 {
@@ -91,19 +79,13 @@ func (s section) read(ctx context.Context, unchanged func(fileStat) bool, consum
 	if err != nil {
 		return failure(err)
 	}
-	if !unchanged(statOf(info)) {
+	if !unchanged(statOf(name, info)) {
 		return &changedError{name}
 	}
 	return nil
 }
 
-// openFlags do not wait if a FIFO has replaced the file.
-const openFlags = os.O_RDONLY | syscall.O_NONBLOCK
-
-func statOf(info fs.FileInfo) fileStat {
-	s, modified := inode.Of(info), info.ModTime().UnixNano()
-	if s == (inode.State{}) {
-		s.Changed = modified
-	}
-	return fileStat{info.Size(), modified, s.Changed, int64(s.Number)}
+func statOf(name string, info fs.FileInfo) fileStat {
+	key, isWeak := fileversion.Key(name, info)
+	return fileStat{info.Size(), info.ModTime().UnixNano(), key, isWeak}
 }

@@ -8,16 +8,18 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/data/pack"
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/ignore"
@@ -49,6 +51,8 @@ type member struct {
 	pack.Entry
 	origin *origin
 	stat   fileStat
+	// isRecent says that a write could have left its key as it is.
+	isRecent *atomic.Bool
 }
 
 // changedError reports a file that changed while it was read.
@@ -109,7 +113,7 @@ func (s *sender) scan(ctx context.Context) ([]*group, error) {
 func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) error {
 	key := sha256.New()
 	b := fmt.Appendf(nil, "%t %t", sc.noTimes, len(members) > 0 && members[0].origin.selection != nil) // those were searched for keys
-	cacheable, now := true, time.Now()
+	cacheable, hasRecent := true, new(atomic.Bool)
 	var bytes int64
 	for i := range members {
 		m := &members[i]
@@ -125,12 +129,13 @@ func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) er
 		case m.origin.selection != nil && !strings.HasSuffix(m.Path, "/") && m.origin.selection.isSecret(m.Path, local):
 			sc.reject(fmt.Sprintf("%q %s", local, secretProblem))
 		}
-		cacheable = cacheable && m.origin.Open == nil && m.stat.settled(now)
+		cacheable = cacheable && m.origin.Open == nil && (!m.stat.isWeak || sc.byTime)
+		m.isRecent = hasRecent
 		bytes += m.stat.size
 		for _, s := range []string{m.Path, local, m.Link} {
 			b = append(append(b, s...), 0)
 		}
-		for _, n := range []int64{int64(m.Kind), m.stat.size, m.stat.mtime, m.stat.ctime, m.stat.inode} {
+		for _, n := range []int64{int64(m.Kind), int64(m.stat.key)} {
 			b = binary.AppendVarint(b, n)
 		}
 		key.Write(b)
@@ -165,7 +170,7 @@ func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) er
 		return err
 	}
 	sc.report(func(p *Progress) { p.Files += len(members) })
-	return sc.cache.store(name, cacheable, index, g)
+	return sc.cache.store(name, cacheable && !hasRecent.Load(), index, g)
 }
 
 func (sc *scanner) reject(problem string) {
@@ -217,7 +222,7 @@ func (sc *scanner) describe(m *member, local string) (problem string, err error)
 	case mode&0o100 != 0:
 		m.Kind = pack.Executable
 	}
-	m.stat = statOf(info)
+	m.stat = statOf(local, info)
 	if !sc.noTimes {
 		m.MTime = cmp.Or(m.stat.mtime, 1) // 0 means none
 	}
@@ -300,7 +305,12 @@ func (sc *scanner) hashPack(ctx context.Context, n int, sections []section) (ref
 	for _, s := range sections {
 		sum.Reset()
 		first := s.offset == 0
-		err := s.read(ctx, func(now fileStat) bool { return now == s.member.stat }, func(b []byte) error {
+		settle := func(f *os.File) {
+			if fileversion.Settle(f) == 0 {
+				s.member.isRecent.Store(true)
+			}
+		}
+		err := s.read(ctx, settle, func(now fileStat) bool { return now == s.member.stat }, func(b []byte) error {
 			if first && looksExecutable(b) {
 				s.member.Kind = pack.Executable
 			}

@@ -25,6 +25,7 @@ type Tree struct {
 	Root    string // a directory, or one file
 	Files   []File // in any order; nil means all of Root
 	NoTimes bool   // leave out modification times, so that the URL depends only on names and contents
+	ByTime  bool   // an unchanged key saves reading a file, even if it is weak
 	Screen         // applies without Files
 
 	readers []reader

@@ -61,11 +61,11 @@ type Result struct {
 
 // sender is one call of Send.
 type sender struct {
-	client  *api.Client
-	origins origins
-	noTimes bool
-	cache   *statCache
-	groups  []*group
+	client          *api.Client
+	origins         origins
+	noTimes, byTime bool
+	cache           *statCache
+	groups          []*group
 	// originals has the copies of replaced files. A Keeper sets it once the upload is complete.
 	originals map[string]*io.SectionReader
 
@@ -84,7 +84,7 @@ func Send(ctx context.Context, client *api.Client, tree Tree, onProgress func(Pr
 }
 
 func newSender(client *api.Client, tree Tree, onProgress func(Progress)) *sender {
-	return &sender{client: client, noTimes: tree.NoTimes, cache: openStatCache(), onProgress: onProgress}
+	return &sender{client: client, noTimes: tree.NoTimes, byTime: tree.ByTime, cache: openStatCache(), onProgress: onProgress}
 }
 
 func (s *sender) send(ctx context.Context, tree Tree) (Result, error) {
@@ -333,7 +333,7 @@ func writeSections(ctx context.Context, to io.Writer, sections []section) error 
 			_, err := w.Write(b)
 			return err
 		}
-		if err := s.read(ctx, unchanged, write); err != nil {
+		if err := s.read(ctx, nil, unchanged, write); err != nil {
 			return err
 		}
 	}

@@ -84,6 +84,8 @@ func (s server) snapshot(ctx context.Context, request ListRequest) (_ *Snapshot,
 	result.Removals = s.findRemovals(result, request.Within == "")
 	if request.OnlyChanged {
 		result.dropUnchanged(request.Within)
+	} else {
+		result.Weak = scan.Weak
 	}
 	return result, nil
 }

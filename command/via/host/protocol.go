@@ -69,6 +69,7 @@ type Snapshot struct {
 	IsNew    bool
 	Runs     []Run
 	Listing  mirror.Listing
+	Weak     map[string]bool // as in [mirror.Scan]; not with OnlyChanged
 	Manifest mirror.Manifest
 	Partials mirror.Partials
 	Removals

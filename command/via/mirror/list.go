@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
@@ -22,6 +23,8 @@ type Scan struct {
 	Listing  Listing
 	Partials Partials
 	Rules    Rules
+	// Weak has the files whose marks may stay after an edit.
+	Weak map[string]bool
 
 	*classifier
 	within    string
@@ -75,7 +78,8 @@ func List(root string, rules Rules, within string) (*Scan, error) {
 }
 
 func newScan(root string, rules Rules, within string) *Scan {
-	return &Scan{Listing: Listing{}, Partials: Partials{}, Rules: rules, classifier: newClassifier(root, rules), within: within}
+	return &Scan{Listing: Listing{}, Partials: Partials{}, Rules: rules, Weak: map[string]bool{}, classifier: newClassifier(root, rules),
+		within: within}
 }
 
 // Root returns the directory that was listed.
@@ -138,7 +142,12 @@ func (s *Scan) addFile(p string, e fs.DirEntry, info fs.FileInfo, err error) err
 	case isPartial(e):
 		s.Partials[p] = stat.Size
 	case !slices.ContainsFunc(s.redirects, func(r fs.FileInfo) bool { return os.SameFile(r, info) }):
-		s.Listing[p] = stat
+		if s.Listing[p] = stat; stat.Kind != File {
+			break
+		}
+		if _, isWeak := fileversion.Key(filepath.Join(s.root, p), info); isWeak {
+			s.Weak[p] = true
+		}
 	}
 	return nil
 }

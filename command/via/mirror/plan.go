@@ -46,6 +46,8 @@ func (a Action) Resolved() Record { return Record{Here: Stat{Kind: Stale}, There
 type State struct {
 	Manifest    Manifest
 	Here, There Listing
+	// WeakHere and WeakThere have the files of [Scan.Weak] that must be compared with their records.
+	WeakHere, WeakThere map[string]bool
 	// Removed has the paths that runs have removed on the host. Others that are absent there were purged.
 	Removed map[string]bool
 	// Class applies the rules of the user's machine.

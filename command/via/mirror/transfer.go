@@ -18,6 +18,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
@@ -149,6 +150,7 @@ func (t *Tree) open(part Part) (*os.File, header, error) {
 	if err != nil {
 		return nil, header{}, err
 	}
+	fileversion.AwaitSettled(f) // a file that keeps changing gets another mark anyway
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
 		err = fs.ErrNotExist

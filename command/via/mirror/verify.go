@@ -3,8 +3,8 @@ package mirror
 import "slices"
 
 // Size, time and mode do not prove that a file is unchanged: `cp -p` replaces one by another with the same time, and a write through mmap
-// need not change the time. So a file with a new mark, and one that was fetched during a run, is compared with the digest of its record.
-// Unless they are equal, the plans take a new mark for an edit.
+// need not change the time. So a file with a new or a weak mark, and one that was fetched during a run, is compared with the digest of its
+// record. Unless they are equal, the plans take a new mark for an edit.
 
 // changedMark differs from the mark of any file.
 const changedMark = 1
@@ -33,9 +33,10 @@ func (s State) withKnownMarks(p string) Record {
 func (s State) Doubtful(withEarly bool) (here, there []string) {
 	for p := range s.Manifest {
 		r := s.withKnownMarks(p)
-		doubtsHere := isAlike(r.Here, s.Here[p]) && r.Here != s.Here[p]
-		doubtsThere := isAlike(r.There, s.There[p]) && (r.There != s.There[p] || r.IsEarly && withEarly)
-		needsBoth := r.Digest == Digest{} && (doubtsHere || doubtsThere)
+		isKnown := r.Digest != Digest{}
+		doubtsHere := isAlike(r.Here, s.Here[p]) && (r.Here != s.Here[p] || isKnown && s.WeakHere[p])
+		doubtsThere := isAlike(r.There, s.There[p]) && (r.There != s.There[p] || isKnown && s.WeakThere[p] || r.IsEarly && withEarly)
+		needsBoth := !isKnown && (doubtsHere || doubtsThere)
 		if doubtsHere || needsBoth {
 			here = append(here, p)
 		}
@@ -57,12 +58,14 @@ func (s State) Verified(here, there map[string]Digest, isIdle bool) (notes []Act
 			r.Digest = here[p]
 		}
 		isKnown := r.Digest != Digest{}
-		if isKnown && here[p] == r.Digest {
+		if digest, isCompared := here[p]; isKnown && digest == r.Digest {
 			r.Here = s.Here[p]
+		} else if isCompared && isKnown && s.WeakHere[p] {
+			r.Here.Mark = changedMark
 		}
 		if digest, isCompared := there[p]; isKnown && digest == r.Digest {
 			r.There, r.IsEarly = s.There[p], r.IsEarly && !isIdle
-		} else if isCompared && r.IsEarly {
+		} else if isCompared && (r.IsEarly || isKnown && s.WeakThere[p]) {
 			r.There.Mark = changedMark
 		}
 		if r != before {

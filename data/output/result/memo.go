@@ -16,6 +16,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/internal/fileversion"
 	"github.com/sheaf-run/agent/internal/inode"
 )
 
@@ -32,16 +33,13 @@ type memo struct {
 }
 
 // fileKey identifies a file with its content and its state. It is 0 if the change time would not show each edit.
-func fileKey(name, sha256 string, info fs.FileInfo) uint64 {
-	s := inode.Of(info)
-	if s.Changed%1e9 == 0 || !info.Mode().IsRegular() {
+func (k *keeper) fileKey(name, sha256 string, info fs.FileInfo) uint64 {
+	key, isWeak := fileversion.Key(k.root.Name()+"/"+name, info)
+	isCoarse := inode.Of(info).Changed%1e9 == 0 // see awaitClock
+	if (isWeak || isCoarse) && !k.byTime || !info.Mode().IsRegular() {
 		return 0
 	}
-	state := uint64(s.Changed)
-	for _, n := range [...]uint64{s.Number, uint64(info.Size()), uint64(info.ModTime().UnixNano())} {
-		state = state*0x9e3779b97f4a7c15 + n
-	}
-	return xxh3.HashStringSeed(name+"\x00"+sha256, state)
+	return xxh3.HashStringSeed(name+"\x00"+sha256, key)
 }
 
 // has reports whether a file is known to have some content. m may be nil.
@@ -54,15 +52,15 @@ func (m *memo) has(key uint64) bool {
 }
 
 // loadMemo returns the memo of the directory's result, or nil.
-func loadMemo(file string, root *os.Root) *memo {
-	f, err := os.Open(file)
+func (k *keeper) loadMemo() *memo {
+	f, err := os.Open(k.file)
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
 	m := new(memo)
-	list, err := root.Lstat(listName)
-	if err != nil || gob.NewDecoder(f).Decode(m) != nil || m.List == 0 || m.List != fileKey(listName, "", list) {
+	list, err := k.root.Lstat(listName)
+	if err != nil || gob.NewDecoder(f).Decode(m) != nil || m.List == 0 || m.List != k.fileKey(listName, "", list) {
 		return nil
 	}
 	return m
@@ -85,6 +83,8 @@ type keeper struct {
 	root *os.Root
 	old  *memo // nil if nothing can stay
 
+	byTime bool // see Source
+
 	mu       sync.Mutex
 	next     memo
 	kept     nameSet
@@ -105,7 +105,7 @@ func (k *keeper) find(parent, name, sha256 string) (key uint64, info fs.FileInfo
 	if err != nil || !isReal {
 		return 0, nil
 	}
-	if key = fileKey(name, sha256, info); !k.old.has(key) {
+	if key = k.fileKey(name, sha256, info); !k.old.has(key) {
 		return 0, nil
 	}
 	return key, info
@@ -192,7 +192,7 @@ func (k *keeper) save(d *destination, since time.Time) {
 	err := d.eachFile(current, func(string) {}, func(f listedFile) error {
 		before, wasVerified := k.verified[f.name]
 		isEdited := f.info.Size() != f.Size || f.info.ModTime().After(since) || wasVerified && !before.Equal(f.info.ModTime())
-		if key := fileKey(f.name, f.SHA256, f.info); key != 0 && !isEdited {
+		if key := k.fileKey(f.name, f.SHA256, f.info); key != 0 && !isEdited {
 			k.next.Keys = append(k.next.Keys, key)
 		}
 		return nil
@@ -201,7 +201,7 @@ func (k *keeper) save(d *destination, since time.Time) {
 	if err != nil || listErr != nil || !awaitClock(k.root, inode.Of(list).Changed) {
 		return
 	}
-	k.next.List = fileKey(listName, "", list)
+	k.next.List = k.fileKey(listName, "", list)
 	slices.Sort(k.next.Keys)
 	if k.old == nil {
 		prepareMemos(filepath.Dir(k.file))
@@ -238,14 +238,14 @@ func prepareMemos(dir string) {
 }
 
 // newKeeper returns nil without a directory for memos.
-func newKeeper(memos string, root *os.Root) *keeper {
+func newKeeper(memos string, root *os.Root, byTime bool) *keeper {
 	dir, err := filepath.Abs(root.Name())
 	if memos == "" || err != nil {
 		return nil
 	}
 	k := &keeper{file: filepath.Join(memos, strconv.FormatUint(xxh3.HashString(dir), 16)), root: root, kept: nameSet{},
-		realDirs: map[string]bool{}, verified: map[string]time.Time{}, next: memo{Joined: map[string]string{}}}
-	k.old = loadMemo(k.file, root)
+		realDirs: map[string]bool{}, verified: map[string]time.Time{}, next: memo{Joined: map[string]string{}}, byTime: byTime}
+	k.old = k.loadMemo()
 	return k
 }
 

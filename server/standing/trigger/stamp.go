@@ -9,7 +9,8 @@ import (
 )
 
 // From level 4 on, the digest of an input is followed by a stamp, if the client that listed the input sends one. A stamp that only
-// appears or disappears is no change: otherwise an upgrade would start every job.
+// appears or disappears is no change: otherwise an upgrade would start every job. One of another length has another form, and counts as
+// missing.
 
 // differs reports whether data differ from those of the latest start. If that start had no stamp, the first stamp that this leader
 // sees takes its place.
@@ -22,13 +23,14 @@ func (j *Job) differs(before, data []state.InputDigest) bool {
 		}
 		old := before[i].Digest
 		switch {
-		case len(old) == sha256.Size && len(d.Digest) > sha256.Size && bytes.HasPrefix(d.Digest, old):
-			if !bytes.HasPrefix(j.firstStamped[d.Input], old) {
+		case len(old) == len(d.Digest), min(len(old), len(d.Digest)) < sha256.Size, !bytes.HasPrefix(d.Digest, old[:sha256.Size]):
+		case len(d.Digest) == sha256.Size:
+			old = old[:sha256.Size]
+		default:
+			if first := j.firstStamped[d.Input]; len(first) != len(d.Digest) || !bytes.HasPrefix(first, old[:sha256.Size]) {
 				j.firstStamped[d.Input] = d.Digest
 			}
 			old = j.firstStamped[d.Input]
-		case len(old) > sha256.Size && len(d.Digest) == sha256.Size:
-			old = old[:sha256.Size]
 		}
 		changed = changed || !bytes.Equal(old, d.Digest)
 	}

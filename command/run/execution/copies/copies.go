@@ -127,7 +127,7 @@ func (t *Transport) upload(ctx context.Context, tree *project.Tree, generated []
 			continue
 		}
 		printer := upload.Printers(t.ui)("the " + layer.name + " files")
-		sent, err := t.keeper.Send(ctx, upload.Tree{Root: tree.Root(), Files: layer.files}, printer)
+		sent, err := t.keeper.Send(ctx, upload.Tree{Root: tree.Root(), Files: layer.files, ByTime: t.in.Work.Request.Resume.ByTime}, printer)
 		if err != nil {
 			return err
 		}
