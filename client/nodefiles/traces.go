@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf/subpath"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
@@ -57,6 +58,7 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 
 // Check returns the first difference between the traces and the present files of a task, or the zero value.
 func (t *Traces) Check(task Task, clientDir string, byTime bool) (first deps.Difference, err error) {
+	netfs.ForgetMounts()
 	never := func(string) bool { return false }
 	run := deps.Run{Tasks: t.tasks, Sets: t.sets, Writers: &t.writers, Scope: task.Scope(clientDir), IsItem: never, IsOutput: never,
 		Inline: task.args()}

@@ -24,6 +24,7 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	if i < 0 {
 		return nil, 0, sheaf.Invalid.Errorf("the job has no input %q", input).WithField("trigger.on_change")
 	}
+	sources, _ = sources.BeginListing() // a poll reads a weak file only when it is new
 	in, how := job.Inputs[i], &sources.Stamping
 	switch how.IsPoll = true; {
 	case !shard.IsLocal(in):

@@ -44,6 +44,7 @@ func (c Config) BeginListing() (_ Config, warnings func() []string) {
 	if c.Versions == nil {
 		c.Versions = &VersionTable{}
 	}
+	netfs.ForgetMounts()
 	var slow atomic.Pointer[string]
 	c.Stamping.listing = c.Versions.listings.Add(1)
 	c.Stamping.meter = &fileversion.Meter{OnSlow: func(cause string) { slow.Store(&cause) }}
@@ -70,7 +71,7 @@ type fileKey struct {
 // initVersions completes a source whose root is known.
 func (s *fileSource) initVersions() {
 	if s.config.Versions == nil {
-		s.config, _ = s.config.BeginListing()
+		s.config.Versions = &VersionTable{}
 	}
 	root := s.realPath
 	if s.config.OriginalPath != nil {

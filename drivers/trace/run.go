@@ -41,6 +41,7 @@ type programKey struct {
 }
 
 func newRun(id string) *run {
+	netfs.ForgetMounts()
 	r := &run{id: id, stamps: map[string]deps.Stamp{}, programs: map[programKey]program{}, snapshots: map[string]snapshot{},
 		created: map[uint64]bool{}, met: map[uint64]bool{}, inputs: map[uint64]bool{}, stamping: map[string]bool{}}
 	r.stamped.L = &r.mu

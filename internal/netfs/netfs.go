@@ -48,6 +48,13 @@ var (
 	networkDirs = memo[string, bool]{lifetime: mountLifetime}
 )
 
+// ForgetMounts has the types of file systems looked up again. A new mount may have the device number of one that has just gone.
+func ForgetMounts() {
+	deviceTypes.mu.Lock()
+	defer deviceTypes.mu.Unlock()
+	deviceTypes.since = time.Time{}
+}
+
 // Has reports whether a directory, or the nearest one above it that exists, is on a network file system.
 func Has(dir string) bool {
 	return networkDirs.get(dir, func() bool {

@@ -20,7 +20,7 @@ func TestReasonOfUnchangedFiles(t *testing.T) {
 		{&sheaf.Split{Rows: &sheaf.Rows{Columns: []string{"a"}}}, "run r had no partition with these values"},
 	} {
 		d := &differ{last: &state.Run{ID: "r", Job: &sheaf.Job{Split: tt.split}}}
-		if got := d.compare(v, map[string]string{"/in/a": "1"}); !slices.Equal(got, []string{tt.want}) {
+		if got := d.compare(manifests{}, v, map[string]formerAtom{"/in/a": {true, 0, "1"}}, nil); !slices.Equal(got, []string{tt.want}) {
 			t.Errorf("%+v: got %q, want %q", tt.split, got, tt.want)
 		}
 	}
