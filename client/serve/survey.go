@@ -30,7 +30,7 @@ func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.Surv
 			survey = split.SizesDigest
 		}
 		sources := s.Sources.For(job.Namespace)
-		sources.Stamping.NoVersions, sources.Stamping.NoOldStamps = !req.GetVersions(), req.GetVersions() && !req.GetOldStamps()
+		sources.Stamping.NoVersions, sources.Stamping.NoOldStamps = !req.GetVersions(), req.GetVersions()
 		digest, matched, err := survey(ctx, job, name, sources)
 		if err != nil {
 			return nil, toStatus(err)

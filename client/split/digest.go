@@ -17,8 +17,8 @@ const digestBatch = 1024
 
 // Digest returns a digest of the data in one input of a job, and the number of files and directories that the job's split
 // matches there. Files that the split leaves out do not count, except in an input that every partition reads whole.
-// The digest is a SHA-256 of the fingerprints. It is followed by one of the old stamps, by half of one of the versions, or by both, as
-// sources.Stamping says. Only a local input has versions, and with by_time a constant of a third length stands for them.
+// The digest is a SHA-256 of the fingerprints. It is followed by half of one of the versions, or by one of the old stamps if
+// sources.Stamping has no versions. Only a local input has versions, and with by_time a constant of a third length stands for them.
 func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Config) (digest []byte, matched int64, err error) {
 	i := slices.IndexFunc(job.Inputs, func(in sheaf.Input) bool { return in.Name == input })
 	if i < 0 {
@@ -32,7 +32,7 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	case job.ByTime:
 		how.NoVersions, how.NoOldStamps = true, true
 	}
-	sum, stamps, versions := sha256.New(), sha256.New(), sha256.New()
+	sum, stamps := sha256.New(), sha256.New()
 	in.Broadcast = false // or the rule would ignore it
 	rules := watchedSplits(job.WithoutBroadcasts(), job.Inputs[i])
 	if in.Latest { // its digest must not depend on the job, or an edit would look like a correction of all recent days
@@ -42,7 +42,7 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	for _, rule := range rules {
 		singleJob := &sheaf.Job{Inputs: []sheaf.Input{in}, Split: &rule, Reuse: true}
 		prints := shard.NewFingerprinter(singleJob)
-		prints.UseVersions(singleJob, true)
+		prints.UseVersions(singleJob, how.NoVersions)
 		named := *singleJob // errors have the user's name for the input
 		named.Inputs = []sheaf.Input{in}
 		named.Inputs[0].Name = input
@@ -50,9 +50,6 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 			print := prints.Fingerprint(v)
 			_, _ = sum.Write(print[:]) // never fails
 			_, _ = stamps.Write(binary.BigEndian.AppendUint64(nil, prints.Stamp(v)))
-			if !how.NoVersions {
-				_, _ = versions.Write(binary.BigEndian.AppendUint64(nil, prints.VersionStamp(v)))
-			}
 			return nil
 		})
 		if err != nil {
@@ -60,17 +57,13 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 		}
 		matched += stats.Atoms
 	}
-	digest = sum.Sum(nil)
-	if !how.NoOldStamps {
-		digest = stamps.Sum(digest)
-	}
-	switch {
+	switch digest = sum.Sum(nil); {
 	case !how.NoVersions:
-		digest = append(digest, versions.Sum(nil)[:sheaf.VersionsDigestBytes]...)
+		return append(digest, stamps.Sum(nil)[:sheaf.VersionsDigestBytes]...), matched, nil
 	case how.NoOldStamps:
-		digest = append(digest, make([]byte, sheaf.ByTimeDigestBytes)...)
+		return append(digest, make([]byte, sheaf.ByTimeDigestBytes)...), matched, nil
 	}
-	return digest, matched, nil
+	return stamps.Sum(digest), matched, nil
 }
 
 // SizesDigest is like [Digest], but covers only the names and sizes of the files.

@@ -72,9 +72,6 @@ func (f *Fingerprinter) appendVersioned(b []byte, v *View) []byte {
 	return binary.BigEndian.AppendUint64(append(b, print[:]...), f.versions.Stamp(v))
 }
 
-// VersionStamp is the stamp of the second ID, after [Fingerprinter.UseVersions] for a job with a local input.
-func (f *Fingerprinter) VersionStamp(v *View) uint64 { return f.versions.Stamp(v) }
-
 // The second IDs of a chunk are in another skippable frame, after that of the stamps. An empty one says that they equal the first.
 const (
 	versionFrame     = 0x184D2A51

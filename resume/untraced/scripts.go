@@ -40,8 +40,11 @@ func (c *Fallback) findChanges() changes {
 	var outputs []string // scripts that tasks seem to have written
 	var lastOutput Change
 	for path, info := range WalkProject(c.paths, c.modules) {
-		isAdded := c.history.IsPortable && runpath.IsScript(path) // a clone may be older than the results
-		changed := deps.ChangeTime(stamp.Contents().Observe(path, info, deps.View{Peek: !isAdded}))
+		view := deps.View{Peek: !c.history.IsPortable || !runpath.IsScript(path)} // a clone may be older than the results
+		if c.history.Ended && scriptscan.HasCodeExt(path) {
+			view.KnownUntil = c.history.LastRun().End
+		}
+		changed := deps.ChangeTime(stamp.Contents().Observe(path, info, view))
 		mayBeOther := changed > last.other.time && !journal.AnyHas(c.history.Runs, changed) && !c.history.IsPortable // all are new in a copy
 		if changed <= last.script.time && !mayBeOther {
 			continue

@@ -31,10 +31,10 @@ func newRecordedOutputs(r *run) *recordedOutputs {
 		unread: []iter.Seq[string]{r.opts.Related, r.opts.Writers, r.opts.Records}}
 }
 
-func (o *recordedOutputs) add(s *journal.TaskRecord) { o.addFrom(s, "") }
+func (o *recordedOutputs) add(s *journal.TaskRecord) { o.addFrom(s, "", nil) }
 
-// addFrom adds a record of a command that ran in workDir, which is "" for the present one.
-func (o *recordedOutputs) addFrom(s *journal.TaskRecord, workDir string) {
+// addFrom adds a record of a command that had some runs in workDir. Both are empty for the present one.
+func (o *recordedOutputs) addFrom(s *journal.TaskRecord, workDir string, runs []journal.Period) {
 	if len(s.Outputs) == 0 {
 		return
 	}
@@ -49,7 +49,10 @@ func (o *recordedOutputs) addFrom(s *journal.TaskRecord, workDir string) {
 			if versions == nil {
 				versions = outputVersions(o.run.out, s)
 			}
-			state = versions[i]
+			// The contents of this command do not know what another has left, so an edit may have kept the size and the time.
+			if runs == nil || len(s.Digests) == 0 || o.run.out.isFromRuns(name, runs) {
+				state = versions[i]
+			}
 		}
 		hash := xxh3.HashString(name)
 		key := deps.Mix(hash, state)
@@ -109,6 +112,6 @@ func (o *recordedOutputs) addRelated(dir string) {
 	defer h.Close()
 	h.VisitAll(nil, func(_ int, s *journal.TaskRecord) {
 		o.run.migrateOnlyCopies(&h, s)
-		o.addFrom(s, workDir)
+		o.addFrom(s, workDir, h.Runs)
 	})
 }

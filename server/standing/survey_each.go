@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/state"
@@ -51,8 +49,6 @@ func (p *Poller) surveyEach(
 ) (*wire.SurveyReply, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	req = proto.CloneOf(req)
-	req.OldStamps = len(nodes) > 1 // see combine
 	snap, replies, errs := p.Snapshot(), make([]*wire.SurveyReply, len(nodes)), make([]error, len(nodes))
 	limitWait := sync.OnceValue(func() *time.Timer { return time.AfterFunc(stragglerTimeout, cancel) })
 	var wg sync.WaitGroup
@@ -90,8 +86,8 @@ func (p *Poller) surveyEach(
 	return combine(all, len(req.Inputs)), nil
 }
 
-// combine returns the reply of all nodes together. An input has its marker once it has it on each of them. The old stamps are
-// part of the digest, so they have to stay. The versions become its stamp, once all nodes send them.
+// combine returns the reply of all nodes together. An input has its marker once it has it on each of them, and a stamp if
+// theirs have one form.
 func combine(replies nodeReplies, inputs int) *wire.SurveyReply {
 	ids := slices.Sorted(maps.Keys(replies))
 	if len(ids) == 1 {
@@ -99,25 +95,21 @@ func combine(replies nodeReplies, inputs int) *wire.SurveyReply {
 	}
 	all := &wire.SurveyReply{Digest: make([][]byte, inputs), Stamp: make([][]byte, inputs), Matched: make([]uint64, inputs)}
 	for i := range inputs {
-		sum, versions, isReady, haveVersions := sha256.New(), sha256.New(), true, true
+		sum, stamps, isReady, stampLengths := sha256.New(), sha256.New(), true, map[int]bool{}
 		for _, id := range ids {
 			r := replies[id]
-			var stamp []byte
 			if i < len(r.Stamp) {
-				stamp = r.Stamp[i]
+				stamps.Write(r.Stamp[i])
+				stampLengths[len(r.Stamp[i])] = true
 			}
-			old := min(len(stamp), sha256.Size)
-			sum.Write(stamp[:old])
-			versions.Write(stamp[old:])
-			haveVersions = haveVersions && len(stamp) > old
 			_, _ = fmt.Fprintf(sum, "%s %x\n", id, r.Digest[i]) // never fails
 			all.Matched[i], isReady = all.Matched[i]+r.Matched[i], isReady && len(r.Digest[i]) > 0
 		}
 		if isReady {
 			all.Digest[i] = sum.Sum(nil)
 		}
-		if isReady && haveVersions {
-			all.Stamp[i] = versions.Sum(nil)[:sheaf.VersionsDigestBytes]
+		if lengths := slices.Collect(maps.Keys(stampLengths)); isReady && len(lengths) == 1 {
+			all.Stamp[i] = stamps.Sum(nil)[:min(lengths[0], sha256.Size)]
 		}
 	}
 	return all

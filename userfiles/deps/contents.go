@@ -137,6 +137,8 @@ type View struct {
 	IsWritten bool
 	// IsSuspect says that a task may have written it unseen, so that a weak key proves nothing.
 	IsSuspect bool
+	// KnownUntil is when the recorded content was last seen, or 0. Another one is newer, whatever the clock of its file system says.
+	KnownUntil int64
 	// Digest is that of the file, if the caller has read it.
 	Digest uint64
 

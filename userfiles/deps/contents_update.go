@@ -48,6 +48,9 @@ func (c *Contents) reconcile(path string, info fs.FileInfo, v View) *content {
 	default:
 		e = &content{recorded: c.distinguish(info, next.Digest, e, isByTask), digest: next.Digest, actual: next.Key,
 			actualTime: now.sizeAndTime(), isWritten: v.IsWritten}
+		if old != nil {
+			e.recorded = e.recorded.changedAt(info, v.KnownUntil+1)
+		}
 		c.replace(path, e)
 	}
 	c.queue(path, info, e)

@@ -191,7 +191,7 @@ func statOf(name string, info fs.FileInfo) (Stat, error) {
 	case mode.IsDir():
 		return Stat{Kind: Dir}, nil
 	case mode.IsRegular():
-		return Stat{Kind: File, Mode: mode.Perm(), Size: info.Size(), Time: info.ModTime().UnixNano(), Mark: mark(info)}, nil
+		return Stat{Kind: File, Mode: mode.Perm(), Size: info.Size(), Time: info.ModTime().UnixNano(), Mark: mark(name, info)}, nil
 	case mode&fs.ModeSymlink != 0:
 		target, err := os.Readlink(name)
 		return Stat{Kind: Link, Target: filepath.ToSlash(target)}, err
@@ -232,10 +232,11 @@ func cause(err error) error {
 }
 
 // mark returns the [Stat.Mark] of a file.
-func mark(info fs.FileInfo) uint64 {
+func mark(name string, info fs.FileInfo) uint64 {
 	s := inode.Of(info)
-	if s == (inode.State{}) {
-		return 0
+	if s == (inode.State{}) { // on Windows, only a handle has the change time
+		key, _ := fileversion.Key(name, info)
+		return key
 	}
 	return deps.Mix(s.Number, uint64(s.Changed))
 }

@@ -6366,9 +6366,7 @@ type SurveyRequest struct {
 	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`                                         // runs whose results are inputs
 	Grants        [][]byte               `protobuf:"bytes,4,rep,name=grants,proto3" json:"grants,omitempty"`                                       // data tokens for them
 	NamesAndSizes bool                   `protobuf:"varint,5,opt,name=names_and_sizes,json=namesAndSizes,proto3" json:"names_and_sizes,omitempty"` // level 22: the digests cover nothing else, so that the copies of two nodes are equal
-	// Level 26: the stamp of a local input has 16 bytes, from the versions of its files. With old_stamps, that of 0.10.0 precedes it.
-	Versions      bool `protobuf:"varint,6,opt,name=versions,proto3" json:"versions,omitempty"`
-	OldStamps     bool `protobuf:"varint,7,opt,name=old_stamps,json=oldStamps,proto3" json:"old_stamps,omitempty"`
+	Versions      bool                   `protobuf:"varint,6,opt,name=versions,proto3" json:"versions,omitempty"`                                  // level 26: the stamp of a local input comes from the versions of its files, and not from the stamps of 0.10.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6441,13 +6439,6 @@ func (x *SurveyRequest) GetNamesAndSizes() bool {
 func (x *SurveyRequest) GetVersions() bool {
 	if x != nil {
 		return x.Versions
-	}
-	return false
-}
-
-func (x *SurveyRequest) GetOldStamps() bool {
-	if x != nil {
-		return x.OldStamps
 	}
 	return false
 }
@@ -10548,16 +10539,14 @@ const file_wire_proto_rawDesc = "" +
 	"\x0epartition_json\x18\x01 \x01(\fR\rpartitionJson\x12\x16\n" +
 	"\x06chunks\x18\x02 \x03(\fR\x06chunks\x12\x14\n" +
 	"\x05reads\x18\x03 \x03(\tR\x05reads\x12\x16\n" +
-	"\x06grants\x18\x04 \x03(\fR\x06grants\"\xd3\x01\n" +
+	"\x06grants\x18\x04 \x03(\fR\x06grants\"\xb4\x01\n" +
 	"\rSurveyRequest\x12\x19\n" +
 	"\bjob_json\x18\x01 \x01(\fR\ajobJson\x12\x16\n" +
 	"\x06inputs\x18\x02 \x03(\tR\x06inputs\x12\x14\n" +
 	"\x05reads\x18\x03 \x03(\tR\x05reads\x12\x16\n" +
 	"\x06grants\x18\x04 \x03(\fR\x06grants\x12&\n" +
 	"\x0fnames_and_sizes\x18\x05 \x01(\bR\rnamesAndSizes\x12\x1a\n" +
-	"\bversions\x18\x06 \x01(\bR\bversions\x12\x1d\n" +
-	"\n" +
-	"old_stamps\x18\a \x01(\bR\toldStamps\"U\n" +
+	"\bversions\x18\x06 \x01(\bR\bversions\"U\n" +
 	"\vSurveyReply\x12\x16\n" +
 	"\x06digest\x18\x01 \x03(\fR\x06digest\x12\x18\n" +
 	"\amatched\x18\x02 \x03(\x04R\amatched\x12\x14\n" +
