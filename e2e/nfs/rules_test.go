@@ -69,6 +69,26 @@ func TestEditsElsewhere(t *testing.T) {
 	})
 }
 
+// Another machine's checkout repeated all work, and its edits of large files were missed if they kept the time.
+func TestVersions(t *testing.T) {
+	const patch = `touch -r in/b time; printf X | dd of=in/b bs=1 seek=7123457 conv=notrunc status=none; touch -r time in/b`
+	each(t, cached, func(s *site) {
+		const task = `echo $f >>$LOCAL/ran; head -c 1 in/$f >o/$f`
+		s.run(A, `mkdir in o; echo one >in/a; truncate -s 17M in/b; task='`+task+`'; `+writePipeline)
+		for _, step := range []struct{ edit, want string }{
+			{"", "a a b b"},
+			{"", ""},
+			{"cp in/a copy; mv copy in/a; touch in/a", ""},
+			{"touch -r in/a time; echo two 1<>in/a; touch -r time in/a", "a a"},
+			{patch, "b b"},
+		} {
+			s.run(B, ": >$LOCAL/ran; "+step.edit)
+			s.run(A, `agent run 'in/*' -resume -- 'f={/}; `+task+`'; agent run p.hcl -o out; sort -o $LOCAL/ran{,}`)
+			s.want("../../.cache/ran", step.want)
+		}
+	})
+}
+
 // With the server behind, an original was edited twice. With it ahead, results stayed stale.
 func TestServerClock(t *testing.T) {
 	var shares []Share

@@ -39,3 +39,32 @@ func TestLocalRunsStayReusable(t *testing.T) {
 		p.check(command, outcome{calls: []string{"x"}, stdout: "A\nB\nX\n"})
 	})
 }
+
+// TestVersionsTakeOver: what a release has compared by time stays finished, also after a trial, and from then on survives a checkout.
+func TestVersionsTakeOver(t *testing.T) {
+	const (
+		job = `job "j" {
+  input "in" { source = "in" }
+  split { glob = "*" }
+  shell = "echo ${item.name} >>$CONTROL/calls"
+}`
+		checkout = "for f in in/a in/b; do cp $f copy; mv copy $f; done; "
+		patch    = "touch -r in/c time; printf X | dd of=in/c bs=1 seek=7123457 conv=notrunc status=none; touch -r time in/c; "
+	)
+	eachReleaseSince(t, level.Samples, func(t *testing.T, from *release) {
+		for name, command := range map[string]string{
+			"job":     `agent run j.hcl "$@"`,
+			"-resume": `agent run 'in/*' -resume -env CONTROL "$@" -- 'echo {/} >>$CONTROL/calls; head -c 1 {} >/dev/null'`,
+		} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				p := newProject(t, from, map[string]string{"j.hcl": job, "in/a": "a", "in/b": "b"})
+				define := "r() { " + command + "; }; "
+				p.check(define+"truncate -s 17M in/c; r", outcome{calls: []string{"a", "b", "c"}})
+				p.upgrade()
+				p.check(define+"r -limit 1; r; "+checkout+"r", outcome{})
+				p.check(define+patch+"r", outcome{calls: []string{"c"}})
+			})
+		}
+	})
+}

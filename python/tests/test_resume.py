@@ -201,6 +201,19 @@ def test_accept_and_rerun():
         sheaf.map(make_scaled(), [1], accept=True)
 
 
+def test_files_count_by_content():
+    for name in "ab":
+        write(name, name)
+    run = resumer(lambda name: (Path(name).read_text(), os.urandom(8)), ["a", "b"])
+    assert run() == (["a", "b"], "ab")
+    os.utime("a", (1, 1))
+    assert run() == (["a", "b"], "")
+    assert run(redo="b") == (["a", "b"], "b")
+    assert run(by_time=True) == (["a", "b"], "")
+    os.utime("a", (2, 2))
+    assert run(by_time=True) == (["a", "b"], "a")
+
+
 def test_results_stay_until_they_are_replaced():
     write("factor", "1")
     run = resumer(make_scaled(), [1, 2])

@@ -35,6 +35,7 @@ var parts = []part{
 	{"runs", "many runs of one partition", (*bench).runs},
 	{"local", "work on files with -local, vs. xargs", (*bench).local},
 	{"run", "agent run without root, vs. xargs and GNU parallel", (*bench).shellRun},
+	{"versions", "the bytes read to find changed files, and the first task of a large job", (*bench).versions},
 	{"done", "agent run -done, vs. a plain run; a million listed lines skipped", (*bench).done},
 	{"nfs", "round trips to a simulated file server, vs. xargs", (*bench).roundTrips},
 	{"workers", "agent run -worker with Python, vs. multiprocessing.Pool", (*bench).workers},

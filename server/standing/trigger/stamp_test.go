@@ -21,6 +21,8 @@ func TestStamps(t *testing.T) {
 		{"downgrade", a + "1", a + "1", a, 0},
 		{"changed stamp", a + "1", a + "1", a + "2", 1},
 		{"changed stamp after an upgrade", a, a + "1", a + "2", 1},
+		{"a stamp of another form", a + "1", a + "1", a + "22", 0},
+		{"changed stamp of another form", a + "1", a + "22", a + "33", 1},
 		{"changed files during an upgrade", a, a, b + "1", 1},
 		{"changed files during a downgrade", a + "1", a + "1", b, 1},
 	} {
