@@ -45,7 +45,7 @@ var flagSamples = map[string]string{
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.
 var runSamples = map[string]string{
 	"image": "docker-archive:missing.tar", "done": "more", "done-by": "a",
-	"project": "more", "ignore": "more",
+	"project": "more", "ignore": "more", "redo": "none",
 	"n": "2", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
 }
 
@@ -123,8 +123,8 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^run -(unordered|q) `,                   // the tasks end in order, and there is no terminal
 	// -ui prints an address to stderr; see TestRunServesPage in e2e/page.
 	`^run -ui (data/|-- )`,
-	// -with and -ignore show in the next run with -resume, and -resume needs an earlier run.
-	`^run (-(with|ignore) more data/|-resume -dry-run )`,
+	// -with, -ignore and -by-time show in the next run with -resume, and -resume needs an earlier run.
+	`^run (-((with|ignore) more|by-time) data/|-resume -dry-run )`,
 	`^run -no-trace `, // the default in place, without -resume
 	// -dry-run is added to a real command, so it accepts the flags that say how tasks would run.
 	`^run -(checkpoint|cores|gpus|ignore|j|keep-failed|max-memory|memory|retries|stop-after|tag|timeout|tolerate|ui|with) .*-dry-run `,

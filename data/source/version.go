@@ -79,7 +79,8 @@ func (s *fileSource) initVersions() {
 	}
 	s.versionPrefix = strings.TrimSuffix(root, "/") + "/"
 	s.isShared = slices.ContainsFunc(s.config.Files, func(r Root) bool {
-		return r.Shared && Config{Files: []Root{r}}.allows(s.realPath+"/"+s.singleTarget)
+		// A development agent calls all of / shared, but no other machine has its local disks.
+		return r.Shared && (r.Path != "/" || netfs.Has(s.realPath)) && Config{Files: []Root{r}}.allows(s.realPath+"/"+s.singleTarget)
 	})
 }
 

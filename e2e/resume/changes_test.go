@@ -161,7 +161,7 @@ func TestChangedOutputs(t *testing.T) {
 		"deleted": {setup: "mkdir res", task: computed, edit: "rm res/xb", ran: "b", reason: `"res/xb" is gone`},
 		"by another command": {setup: "mkdir res", task: computed, ran: "a", reason: `"res/xa" changed`,
 			edit: `agent run c/a -resume -- 'echo other {} >res/xa'`},
-		"same content":       {setup: "mkdir res", task: computed, edit: "rm res/xa; cp c/a res/xa"},
+		"same content":       {setup: "mkdir res", task: computed, edit: "rm res/xa; cat c/a >res/xa"},
 		"outside":            {task: "split {} ../ext/{/}", edit: "rm ../ext/aaa", ran: "a", reason: `ext/aaa" is gone`},
 		"in a new directory": {task: "mkdir -p ../ext/n; cp {} ../ext/n/", edit: "rm ../ext/n/a", ran: "a"},
 		"hidden":             {task: "cp {} .r$(cat {})", edit: "rm .r2", ran: "b"},

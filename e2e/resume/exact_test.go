@@ -25,7 +25,7 @@ func TestInputsAreExact(t *testing.T) {
 		"touched by all": {line: "echo 1 >k; " + task("sleep 0.02; touch k; cat k") + pending + "; echo 2 >k; r",
 			stdout: none + "2\n2\n"},
 		"large, and touched by all": {line: "echo 1 >k; truncate -s 17M k; " + task("sleep 0.02; touch k; head -1 k") + pending +
-			"; echo 2 1<>k; r", stdout: none + "2\n2\n"},
+			"; echo 2 1<>k; exits 2 r; r -rerun", stdout: none + "2\n2\n"},
 		"index of two tasks": {line: "echo 1 | tee c/c >k; " + task("[ $1 = c/c ] || { cp k t$$; mv t$$ i; }; cat i") +
 			"echo 2 >k; rm i; r", stdout: "2\n2\n2\n"},
 		"own directory": {line: task("mkdir -p d; ls d") + "touch d/x; r", stdout: "x\nx\n"},

@@ -69,10 +69,9 @@ func (o *oracle) addItem() {
 
 func (o *oracle) editItem() { o.writeItem(o.pick(o.items())) }
 
-// touchItem repeats an item, because items are also compared by their times, but not the tasks that have read it.
+// touchItem repeats nothing.
 func (o *oracle) touchItem() {
 	name := o.pick(o.items())
-	o.versions[name]++
 	o.t.Logf("touch %s", name)
 	info, err := os.Stat(o.path("src/" + name + ".in"))
 	o.check(err)

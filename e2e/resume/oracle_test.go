@@ -141,8 +141,9 @@ func (o *oracle) accept() {
 			r.files[file] = o.state(file)
 		}
 	}
-	o.touchItem()
-	o.resume("-accept")
+	name := o.pick(o.items())
+	o.versions[name]++
+	o.resume("-accept -redo src/" + name + ".in")
 	o.resume()
 }
 
@@ -220,7 +221,7 @@ func (o *oracle) restoreLog() {
 // interrupt sends a signal while a task is halfway. With one slot, exactly the tasks before it have finished.
 func (o *oracle) interrupt(signal syscall.Signal) {
 	for len(o.findStale()) < 2 {
-		o.touchItem()
+		o.editItem()
 	}
 	o.restoreLog()
 	want := o.invalidate()

@@ -20,10 +20,10 @@ func TestOriginals(t *testing.T) {
 			stdout: "c\n", want: "would first copy"},
 		"copy fails": {line: editDir + "echo >c/d; chmod a-w .; r; r; cat c/a; chmod u+w .",
 			stdout: "x1\n", want: "permission denied"},
-		"too large to copy": {line: large + "r -rerun; r; touch c/big; r; ls -A",
+		"too large to copy": {line: large + "r -rerun; r; r -redo c; ls -A",
 			stdout: "ran\nran\nc\n", want: "the limit is 1 GiB"},
-		"touched, and too large to copy": {line: `truncate -s 1025M c/a; r() { agent run c/a -resume -- 'echo x >>{}'; }; ` +
-			"r; touch c/a; r; tail -c 4 c/a; ls -A", stdout: "x\nx\nc\n", want: "cannot be copied aside"},
+		"-redo, and too large to copy": {line: `truncate -s 1025M c/a; r() { agent run c/a -resume "$@" -- 'echo x >>{}'; }; ` +
+			"r; r -redo c/a; tail -c 4 c/a; ls -A", stdout: "x\nx\nc\n", want: "cannot be copied aside"},
 		"replaced needs no copy": {line: editDir + "echo 33 | tee c/a >c/b; r; ls -A", stdout: "c\n"},
 		"lost stdout": {line: `r() { agent run c/a -resume -- 'sed -i s/^/x/ {}; echo did'; }; r; ` +
 			"rm ~/.local/state/sheaf/runs/*/stdout-*; r; cat c/a", stdout: "did\nx1\n", want: "not repeating"},
@@ -62,10 +62,10 @@ func TestOutputsOfPinnedTasks(t *testing.T) {
 		rows = `printf 'f\nc/a\nc/b\n' >t.csv; r() { agent run -rows t.csv -resume -o o "$@" -- 'sed -i s/^/x/ {f}; echo >{out}'; }; r; `
 	)
 	runScripts(t, map[string]script{
-		"out of date": {line: start("-o o", edit) + "echo new >k; exits 3 r; exits 3 run; cat o/?; touch c/a; r; cat o/a",
-			stdout: onlyB + "old\nnew\n" + onlyA + "new\n", want: "add -accept; to run the tasks again, touch"},
+		"out of date": {line: start("-o o", edit) + "echo new >k; exits 3 r; exits 3 run; cat o/?; r -redo c/a; cat o/a",
+			stdout: onlyB + "old\nnew\n" + onlyA + "new\n", want: "add -accept; to run the tasks again, add -redo c/a"},
 		"restored": {line: start("-o o -portable", edit) + "rm o/a; touch c/a; exits 3 run; echo 1 >c/a; r; cat o/a",
-			stdout: onlyA + "old\n", want: "restore the originals"},
+			stdout: onlyA + "old\n", want: "add -redo c/a"},
 		"-accept, out of date": {line: start("-o o", edit) + "echo new >k; exits 3 r; r -accept; r", stdout: onlyB + none + none},
 		"-accept, missing": {line: start("-o o", edit) + "rm -r o; exits 3 r; r -accept; r; ls o",
 			stdout: onlyB + none + none + "b\n"},
@@ -76,7 +76,7 @@ func TestOutputsOfPinnedTasks(t *testing.T) {
 		"combinations": {line: "for i in 1 2; do agent run c/a -sweep w=x,y -j 1 -resume -- sed -i s/^/{w}/ {}; done; cat c/a",
 			stdout: "yx1\n"},
 		"stdout": {line: start("", "sed -i s/^/x/ {}; cat k") + "echo new >k; exits 3 run", stdout: "old\nold\n",
-			want: "add -accept; to run the tasks again, touch"},
+			want: "add -accept; to run the tasks again, add -redo GLOB"},
 		"consumed": {line: start("-o o", "cat k {} >{out}; rm {}") + "echo new >k; rm o/a; echo 3 >c/c; r", stdout: onlyC},
 	})
 }

@@ -255,7 +255,7 @@ func TestSteps(t *testing.T) {
 		"an item changes during its task": {
 			{line: `agent run a.txt -- './task {}; sed -i p {}'`, calls: "a.txt"},
 			{line: `agent run a.txt -resume -- './task {}; sed -i p {}'`, stderr: "1 of 1"},
-			{line: `touch a.txt; agent run a.txt -resume -- './task {}; sed -i p {}'`, calls: "a.txt"},
+			{line: `agent run a.txt -resume -redo a.txt -- './task {}; sed -i p {}'`, calls: "a.txt"},
 		},
 		"code edited during a run and restored": {
 			{line: `touch m.py; mkdir ~/.cache; echo 'cat m.py; [ $1 != b.txt ] || { : >~/.cache/ask; cat ~/.cache/done; }' >read.sh`},

@@ -85,7 +85,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 		"an edit is not applied twice": {
 			{line: `echo s/^/X/ >edit.sed; ` + editing},
 			{line: `echo s/^/Y/ >edit.sed; exits 3 ` + editing, stderr: "the results of 3 items are missing or out of date"},
-			{line: `touch a.txt; exits 3 ` + editing, stderr: "the results of 2 items are missing or out of date"},
+			{line: `exits 3 ` + strings.Replace(editing, " -- ", " -redo a.txt -- ", 1), stderr: "the results of 2 items are missing or out of date"},
 			{line: `cat *.txt`, stdout: "YXaXbXc"},
 		},
 		"a task appends again": {
@@ -96,7 +96,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 		"a database is filled again": {
 			{line: importing},
 			{line: `printf X >>db; ` + importing + ` 2>&1`, stdout: "3 of 3 items done, 0 to run\n"},
-			{line: `touch a.txt; ` + importing + `; cat db`, stdout: "abcXa"},
+			{line: strings.Replace(importing, " -- ", " -redo a.txt -- ", 1) + `; cat db`, stdout: "abcXa"},
 			{line: `rm db; exits 2 ` + importing, stderr: `"db" is gone, and finished tasks have added to it`},
 			{line: strings.Replace(importing, " -- ", " -rerun -- ", 1) + `; cat db`, stdout: "abc"},
 		},

@@ -34,8 +34,7 @@ func TestTransparency(t *testing.T) {
 			p := newProject(t, map[string]string{"a": "1\n", "id": harness.ReadFile(t, "/usr/bin/id")})
 			p.check(os.Chown(p.path("id"), 0, 0))
 			p.check(os.Chmod(p.path("id"), 0o755|os.ModeSetuid))
-			for i, flags := range []string{"", "-resume", "-resume"} {
-				p.mustRun("touch a")
+			for i, flags := range []string{"", "-resume -redo a", "-resume -redo a"} {
 				got := p.run("agent run a " + c.flags + " " + flags + " -- '" + c.script + "'")
 				warnings := 0
 				if c.untraced && i == 1 {

@@ -31,7 +31,7 @@ func TestPruneKeepsMovedOriginals(t *testing.T) {
 }
 
 // TestTouchedEditsAreSaved: a task edited its item again, with no copy, after only the item's time had changed. Neither 0.5.0 nor 0.6.0
-// has noted the content of an edit as this version does.
+// has noted the content of an edit as this version does. The other releases need -redo for a repeat.
 func TestTouchedEditsAreSaved(t *testing.T) {
 	const command = resumeCommand + `'in/*' -- 'echo {/} >>$CONTROL/calls; sed -i s/^/x/ {}'`
 	eachReleaseSince(t, level.Listings, func(t *testing.T, from *release) {
@@ -39,7 +39,7 @@ func TestTouchedEditsAreSaved(t *testing.T) {
 		p.checkSteps(command, step{line: "run", calls: "a b"})
 		p.upgrade()
 		p.checkSteps(command,
-			step{line: "touch in/a; run; cat in/* .sheaf-replaced-*/in/a", calls: "a", stdout: "xxa xb xa"},
-			step{line: "touch in/b; run; cat in/* .sheaf-replaced-*/in/b", calls: "b", stdout: "xxa xxb xb"})
+			step{line: "touch in/a; run -redo in/a; cat in/* .sheaf-replaced-*/in/a", calls: "a", stdout: "xxa xb xa"},
+			step{line: "touch in/b; run -redo in/b; cat in/* .sheaf-replaced-*/in/b", calls: "b", stdout: "xxa xxb xb"})
 	})
 }

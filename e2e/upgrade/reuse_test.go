@@ -49,7 +49,7 @@ var splits = []struct {
 }
 
 // TestOutputsStayReusable: the outputs of a release are reused after the upgrade, which fires no trigger. Both then notice an edit that
-// keeps a file's size and time. Neither repeats work if the client goes back to the last release.
+// keeps a file's size and time. If the client goes back to the last release, only what has run since the upgrade is repeated.
 func TestOutputsStayReusable(t *testing.T) {
 	eachRelease(t, func(t *testing.T, from *release) {
 		c := startCluster(t, from, 1, 1)
@@ -106,7 +106,8 @@ func TestOutputsStayReusable(t *testing.T) {
 		triggered("after an edit", 2)
 		if from == lastRelease {
 			c.restart(c.Clients[0], from.agent)
-			runAll("with the old client", true)
+			runAll("with the old client", false)
+			runAll("again with the old client", true)
 			triggered("with the old client", 2)
 			put("a", "a,3\n")
 			runAll("with the old client, after an edit", false) // no default needs the new level

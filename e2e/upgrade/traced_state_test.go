@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/rig/harness"
@@ -41,6 +42,7 @@ func TestTracesStayValid(t *testing.T) {
 				p.shell(edit)
 				p.check(tracedCommand, want)
 				p.shell("ln with/y link")
+				p.check(strings.Replace(tracedCommand, "-resume", "-resume -accept", 1), outcome{})
 				p.check(tracedCommand, outcome{})
 			})
 		}

@@ -3,6 +3,7 @@ package fileversion
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"io/fs"
 	"math/rand/v2"
@@ -57,8 +58,14 @@ func (f *File) open() (file *os.File, release func(), err error) {
 	return file, func() { _ = file.Close() }, err // only read
 }
 
-// Open opens a file for reading. It does not wait if a FIFO has taken its place.
-func Open(path string) (*os.File, error) { return os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) }
+// Open opens a file for reading. It does not wait if a FIFO has taken its place, but does for a lease, which the kernel breaks in time.
+func Open(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return os.Open(path)
+	}
+	return f, err
+}
 
 // Update returns the present record of a file, given the last one of its path, which may be zero.
 func Update(ctx context.Context, f File, last Record, p Policy) (Record, error) {

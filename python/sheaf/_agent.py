@@ -80,6 +80,7 @@ def advice(text: str) -> str:
     text = re.sub(r"<<([a-z-]+)>>", lambda code: _ADVICE.get(code[1], code[0]), text)
     text = re.sub(r"(?:(?<=to send them, add )|(?<=to send it, add ))(-with [^;]*)(?=;)", _shared_paths, text)
     text = re.sub(r"add -(ignore|redo) (?!PATH|GLOB)(.+)", lambda match: f"add {match[1]}={shlex.split(match[2])[0]!r}", text)
+    text = re.sub(r"^-redo\b ?", "redo=", text)
     text = re.sub(r"(?<= with )-with\b(?! PATH| DIR)", "with_=", text)
     return re.sub(r"(?<!\S)-(with|project|ignore|redo) (PATH|DIR|GLOB)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
 

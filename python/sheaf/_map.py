@@ -89,6 +89,8 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
         raise ValueError('accept=True needs a key, such as resume="v1"')
     if resume is None and options.get("redo"):
         raise ValueError('redo= needs a key, such as resume="v1"')
+    if not isinstance(options.get("redo") or "", (str, os.PathLike, list, tuple)):
+        raise TypeError(f'redo={options["redo"]!r}: write a glob or a list of them; rerun=True repeats all items')
     if batch_size is None and options.get("timeout"):  # it limits a batch
         batch_size = 1
 

@@ -73,6 +73,7 @@ type File struct {
 	Path     string
 	size     int64
 	modified int64
+	version  uint64
 	Inode    uint64
 	Changed  int64
 	Digest   uint64 // of its content, if Read has read it
@@ -117,7 +118,8 @@ func (s *Set) add(path string, info fs.FileInfo) {
 	number, changed := deps.InodeState(info)
 	inode := deps.Mix(number, uint64(changed))
 	changed, s.hasRecent = deps.ChangeTime(info), s.hasRecent || view.Peek && deps.IsRecent(info)
-	s.Files, s.Changed = append(s.Files, File{path, info.Size(), info.ModTime().UnixNano(), inode, changed, 0}), max(s.Changed, changed)
+	s.Files = append(s.Files, File{path, info.Size(), info.ModTime().UnixNano(), deps.Version(info), inode, changed, 0})
+	s.Changed = max(s.Changed, changed)
 	s.Stamp.Visible = deps.Mix(s.Stamp.Visible, xxh3.HashString(s.name(path)), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
 	s.Stamp.Inode, s.Modes = deps.Mix(s.Stamp.Inode, inode), deps.Mix(s.Modes, uint64(info.Mode()))
 }
@@ -172,7 +174,7 @@ func (s *Set) ReadOutputs(known Stamp) Stamp {
 // Complete has the digests of all files recorded, so that nothing but an edit changes their stamps.
 func (s *Set) Complete() {
 	for _, f := range s.Files {
-		_, _ = Contents().Digest(f.Path, f.size) // one that cannot be read counts by its attributes
+		_, _ = Contents().Digest(f.Path, f.size, f.version) // one that cannot be read counts by its attributes
 	}
 }
 
@@ -198,7 +200,7 @@ func (s *Set) ReadAsEarlier(known Stamp) Stamp { return s.readUpTo(known, earlie
 func (s *Set) readUpTo(known Stamp, size int64) Stamp {
 	return s.read(known, func(f *File) (_ uint64, err error) {
 		if f.size <= size {
-			f.Digest, err = Contents().Digest(f.Path, f.size)
+			f.Digest, err = Contents().Digest(f.Path, f.size, f.version)
 			return f.Digest, err
 		}
 		return f.Inode, nil

@@ -144,7 +144,7 @@ func (c *comparer) revalidateMember(s *journal.TaskRecord, t *deps.Trace, m *jou
 	m.OtherModes = plan.Files && files.Modes != m.Modes
 	now, changed := m.Stamp, true
 	// The contents know a copy, unless it is older than they are. A set without files has only what is visible.
-	mayBeCopy := len(files.Files) > 0 && !c.run.opts.ByTime && (m.Modified || !c.earlier.history.HasContents)
+	mayBeCopy := len(files.Files) > 0 && !c.run.opts.ByTime && (m.Modified || m.Pinned || !c.earlier.history.HasContents)
 	if files.Stamp.Visible == m.Stamp.Visible || mayBeCopy || files.HasDigests() {
 		now = files.Read(m.Stamp, m.Modified)
 		changed = now.Content != m.Stamp.Content

@@ -16,7 +16,7 @@ import (
 // findDoubt returns an error if finished items may be out of date, and only the user can tell. Repeating them unasked would repeat their
 // effects. It precedes any change of the journal, so the next command asks again.
 func (c *comparer) findDoubt(verdict deps.Verdict, editedShared []string) error {
-	if opts := c.run.opts; opts.Mode != Resume || opts.Accept || opts.Rerun || opts.DryRun {
+	if opts := c.run.opts; opts.Mode != Resume || opts.Accept || opts.Rerun {
 		return nil
 	}
 	if len(verdict.MissingParts) > 0 {

@@ -87,7 +87,9 @@ func (o *recordedOutputs) find(name string, items []string) (isRecorded, isEdite
 		isWriter := func(item string) bool { return slices.Contains(writers, o.hashItem("", item)) }
 		return ok && (len(items) == 0 || slices.ContainsFunc(items, isWriter))
 	}
-	isAsLeft := func() bool { return isLeftIn(version) || digest != 0 && isLeftIn(digest) }
+	isAsLeft := func() bool {
+		return isLeftIn(version) && !o.run.mayHideEdit(out.label(name)) || digest != 0 && isLeftIn(digest)
+	}
 	for ; !isAsLeft() && len(o.unread) > 0; o.unread = o.unread[1:] {
 		if o.unread[0] == nil {
 			continue

@@ -56,6 +56,15 @@ func digestOutput(out outputStore, name string) (digest uint64) {
 	return digest
 }
 
+// mayHideEdit reports whether -by-time takes an output for unchanged, although its key is another and it is too large to be read.
+func (r *run) mayHideEdit(path string) bool {
+	if !r.opts.ByTime {
+		return false
+	}
+	info, err := stamp.Lstat(path)
+	return err == nil && deps.IsCopy(info) && info.Size() > deps.MaxHashedBytes
+}
+
 // outputVersions returns the versions that the outputs of a success had after its task, or zeros if they are not known.
 func outputVersions(out outputStore, s *journal.TaskRecord) []uint64 {
 	if len(s.Versions) == len(s.Outputs) {

@@ -117,9 +117,6 @@ func statPinnedDir(dir string) stamp.Set {
 
 // completePin records the digests of a pinned or edited item. Without them, its task would edit a copy of the files again.
 func completePin(m *journal.Member, files *stamp.Set) {
-	if !m.Modified && stamp.Contents().ByTime {
-		return
-	}
 	files.Complete()
 	for _, d := range m.Dirs {
 		new(statPinnedDir(d.Path)).Complete()
@@ -131,7 +128,7 @@ func (o *originals) hasPinnedChanged(s *journal.TaskRecord, m *journal.Member, f
 	haveDirsChanged := func() bool {
 		return slices.ContainsFunc(m.Dirs, func(d journal.PinnedDir) bool { return statPinnedDir(d.Path).Stamp.Visible != d.Visible })
 	}
-	looksOther := files.Stamp.Visible != m.Stamp.Visible
+	looksOther := differs && files.Stamp.Visible != m.Stamp.Visible
 	switch {
 	case o.run.plan.Files && len(m.Dirs) > 0 && looksOther:
 		return haveDirsChanged()

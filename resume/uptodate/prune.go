@@ -64,10 +64,13 @@ func (p *pruner) add(s *journal.TaskRecord, i int, version uint64, runs []journa
 }
 
 // mayBeMovedItem reports whether only its content shows that a file is a task's output, although a vanished item may have had the same.
+// In a copy of a project, every file has another inode.
 func (p *pruner) mayBeMovedItem(s *journal.TaskRecord, path string) bool {
-	if info, err := stamp.Lstat(path); err != nil || !deps.IsCopy(info) {
+	info, err := stamp.Lstat(path)
+	switch {
+	case err != nil || !deps.IsCopy(info):
 		return false
-	} else if p.run.opts.ByTime && info.Size() > deps.MaxHashedBytes { // not even its content is known
+	case deps.HasOtherInode(info) && !stamp.Contents().IsPortable, p.run.mayHideEdit(path):
 		return true
 	}
 	if p.vanished == nil {

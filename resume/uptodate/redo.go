@@ -1,6 +1,7 @@
 package uptodate
 
 import (
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -13,14 +14,23 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// findRedone returns the items that match some globs. Each glob must match one.
-func findRedone(globs []string, plan *Plan) (map[int]bool, error) {
+// findRedone returns the items that match some globs. Each glob must match one. If it is the name of an item, it stands only for that.
+func findRedone(globs []string, plan *Plan, isKnown bool) (map[int]bool, error) {
+	if len(globs) > 0 && !isKnown { // the words that a shell makes of a glob are items, and all would run again
+		return nil, sheaf.Invalid.New("-redo: no earlier run of this command in this directory is known").
+			WithHint("put the glob in quotes; for a first run, leave it out")
+	}
 	redone := map[int]bool{}
 	for _, glob := range globs {
 		found := false
-		for item := range plan.Items {
-			if slices.ContainsFunc(plan.values(item), func(value string) bool { return matchesValue(glob, value, plan.Files) }) {
-				redone[item], found = true, true
+		for _, matches := range []func(string) bool{
+			func(value string) bool { return value == glob },
+			func(value string) bool { return matchesValue(glob, value) },
+		} {
+			for item, isFirst := 0, !found; isFirst && item < plan.Items; item++ {
+				if slices.ContainsFunc(plan.values(item), matches) {
+					redone[item], found = true, true
+				}
 			}
 		}
 		if found {
@@ -43,16 +53,16 @@ func (p *Plan) values(item int) []string {
 	return strings.Split(p.Name(item), "\x00")
 }
 
-func matchesValue(glob, value string, isPath bool) bool {
-	if glob == value {
-		return true
-	}
-	if isPath {
-		if filepath.IsAbs(glob) && !filepath.IsAbs(value) {
-			value, _ = filepath.Abs(value)
+// matchesValue takes both for paths, which may be spelled differently.
+func matchesValue(glob, value string) bool {
+	if filepath.IsAbs(glob) != filepath.IsAbs(value) {
+		if dir, err := os.Getwd(); err == nil && filepath.IsAbs(glob) {
+			value = filepath.Join(dir, value)
+		} else if rel, err := filepath.Rel(dir, value); err == nil {
+			value = rel
 		}
-		glob, value = path.Clean(filepath.ToSlash(glob)), path.Clean(filepath.ToSlash(value))
 	}
+	glob, value = path.Clean(filepath.ToSlash(glob)), path.Clean(filepath.ToSlash(value))
 	isMatch, _ := doublestar.Match(glob, value) // an invalid glob matches nothing
 	return isMatch
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -22,7 +23,7 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 		return nil, nil, sheaf.Invalid.New("-prune: there are no items").WithHint("correct the list, or remove the outputs yourself")
 	}
 	var err error
-	if r.redone, err = findRedone(e.opts.Redo, &plan); err != nil {
+	if r.redone, err = findRedone(e.opts.Redo, &plan, h.Exists()); err != nil {
 		return nil, nil, err
 	}
 	r.measureClocks()
@@ -39,7 +40,11 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	p.startsOver = e.opts.Mode == All || e.opts.Rerun || !h.Exists() || command.change.all != "" || c.hasStaleCheckpoints()
 	verdict := c.checkTraces()
 	edited := c.findEditedShared()
-	if err := cmp.Or(e.opts.Context.Err(), c.findDoubt(verdict, edited)); err != nil {
+	doubt := c.findDoubt(verdict, edited)
+	if doubt != nil && e.opts.DryRun {
+		found.warnings, doubt = append(found.warnings, "a real run would stop: "+phrase.WithHint(doubt)), nil
+	}
+	if err := cmp.Or(e.opts.Context.Err(), doubt); err != nil {
 		return nil, nil, err
 	}
 

@@ -334,7 +334,10 @@ func (d *differ) compare(m manifests, v *shard.View, previous map[string]formerA
 		a := &v.Atoms[i]
 		isLocal := func(in sheaf.Input) bool { return (in.Name == a.Input || a.Input == "") && shard.IsLocal(in) }
 		now, isDigest := newFormerAtom(a)
+		isOnlyFile := len(v.Atoms) == 1 && len(m.job.Inputs) == 1 // then an edit that has kept the time is its own
 		switch before, checked := previous[a.Path]; {
+		case before == now && isOnlyFile && m.method == byVersion && isLocal(m.job.Inputs[0]):
+			touched = append(touched, a.Path)
 		case !checked, before == now:
 		case !before.exists:
 			added = append(added, a.Path)

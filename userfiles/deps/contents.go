@@ -32,6 +32,7 @@ type Contents struct {
 	log        contentsLog
 	due, large fileversion.Reader // see queue
 	reads      singleflight.Group
+	relinked   map[string]bool // see deferRelinked
 }
 
 // Comparison has the settings of a command. They are set before the first use.
@@ -112,6 +113,12 @@ func InodeState(info fs.FileInfo) (number uint64, changed int64) {
 func IsCopy(info fs.FileInfo) bool {
 	_, ok := info.(*recordedInfo)
 	return ok
+}
+
+// HasOtherInode reports whether a result of Observe is a file that has replaced the recorded one.
+func HasOtherInode(info fs.FileInfo) bool {
+	r, ok := info.(*recordedInfo)
+	return ok && newAttributes(r.FileInfo).inode != r.attributes.inode
 }
 
 // Begin notes that tasks run from now on. What they write gets its real attributes, even if it has the old content.
@@ -228,6 +235,10 @@ func (c *Contents) Translate(a Access) Access {
 	}
 	info, err := netfs.Lstat(a.Path)
 	if err != nil || !info.Mode().IsRegular() {
+		return a
+	}
+	if recorded, isKnown := c.deferRelinked(a, info); isKnown {
+		a.Stamp.Version, a.Stamp.Content = recorded.version(), recorded.sizeAndTime()
 		return a
 	}
 	s, known := &a.Stamp, c.find(a.Path)

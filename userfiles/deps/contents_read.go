@@ -1,6 +1,7 @@
 package deps
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -36,21 +37,29 @@ func (c *Contents) queue(path string, info fs.FileInfo, e *content) {
 	}
 }
 
-// Digest returns that of an observed file, and reads it unless that has happened. A file that was only peeked at is read each time.
-func (c *Contents) Digest(path string, size int64) (uint64, error) {
+// Digest returns that of a file for which Observe has reported a size and a [Version], and reads it unless that has happened. A file that
+// was only peeked at is read each time. It fails if the recorded content is another, as for a file that Observe could not read.
+func (c *Contents) Digest(path string, size int64, version uint64) (uint64, error) {
 	c.mu.Lock()
 	ctx, isKnown := c.context(), c.files[contentKey(path)] != nil
 	c.mu.Unlock()
 	if !isKnown {
 		return fileversion.Digest(path, size)
 	}
-	return c.complete(ctx, contentKey(path))
+	var err error
+	if e := c.find(path); e.digest == 0 && e.recorded.version() == version {
+		err = c.complete(ctx, contentKey(path))
+	}
+	if e := c.find(path); e.digest != 0 && e.recorded.version() == version {
+		return e.digest, nil
+	}
+	return 0, cmp.Or(err, errChanged)
 }
 
-// complete returns the digest of a known path.
-func (c *Contents) complete(ctx context.Context, path string) (uint64, error) {
-	if digest := c.find(path).digest; digest != 0 {
-		return digest, nil
+// complete reads a known path, unless that has happened.
+func (c *Contents) complete(ctx context.Context, path string) error {
+	if c.HasDigest(path) {
+		return nil
 	}
 	_, err, _ := c.reads.Do(path, func() (any, error) {
 		c.mu.Lock()
@@ -69,15 +78,11 @@ func (c *Contents) complete(ctx context.Context, path string) (uint64, error) {
 		}
 		return nil, err
 	})
-	digest := c.find(path).digest
-	if digest == 0 && err == nil {
-		err = errChanged
-	}
-	return digest, err
+	return err
 }
 
 // readLater is the function of both readers. A file that cannot be read keeps counting by its key.
-func (c *Contents) readLater(ctx context.Context, path string) { _, _ = c.complete(ctx, path) }
+func (c *Contents) readLater(ctx context.Context, path string) { _ = c.complete(ctx, path) }
 
 // ReadLarge has large files read from now on, until Await.
 func (c *Contents) ReadLarge() { c.large.Start() }
@@ -101,6 +106,7 @@ func (c *Contents) Await(ctx context.Context, progress func(count int)) (left in
 		largeCtx, cancel := context.WithTimeout(ctx, grace)
 		defer cancel()
 		c.large.Stop(largeCtx)
+		c.readRelinked(ctx)
 		c.due.Stop(ctx)
 	}()
 	for {

@@ -41,7 +41,7 @@ func TestDiskStamps(t *testing.T) {
 	}{
 		"the same content":             {AsInput, MaxHashedBytes, -1, 0o600, false},
 		"other content":                {AsInput, MaxHashedBytes, 100 << 10, 0o600, true},
-		"a copy of a large input":      {AsInput, large, -1, 0o600, false},
+		"a copy of a large input":      {AsInput, large, -1, 0o600, true},
 		"its first byte":               {AsInput, large, 0, 0o600, true},
 		"its last byte":                {AsInput, large, large - 1, 0o600, true},
 		"a copy of a large output":     {AsOutput, large, -1, 0o600, true},

@@ -179,13 +179,16 @@ func (c *Contents) stampFile(path string, info fs.FileInfo, kind Kind, known Sta
 	case c.ByTime && known.Kind == File && !e.isFirst: // its time has changed
 		s.Content = s.Version
 	default:
-		digest, err := c.Digest(path, info.Size())
+		digest, err := c.Digest(path, info.Size(), s.Version)
 		if s.Content = digest; err != nil || e.recorded.version() != s.Version { // only its attributes are known
 			s.Content = s.Version
 		}
 	}
 	return s
 }
+
+// Version returns that of the Stamp of a file.
+func Version(info fs.FileInfo) uint64 { return newAttributes(info).version() }
 
 // SizeAndTime hashes the size and the modification time of a file. That is the Content of an UnreadFile.
 func SizeAndTime(info fs.FileInfo) uint64 {
