@@ -16,7 +16,7 @@ func TestVersionsOfInputs(t *testing.T) {
 			checkout() { mv in old; (umask 027; cp -r old in); rm -r old; }
 			patch() { touch -r $1 time; printf X | dd of=$1 bs=1 seek=$2 conv=notrunc status=none; touch -r time $1; }
 			mkdir -p in ~/.cache; echo 0 >~/.cache/pause; echo 1 >in/a; echo 2 >in/b; job '*'; `
-		plan        = `agent job plan -local -diff j.hcl | grep -o 'changed: .*'`
+		plan        = `agent run -dry-run j.hcl | grep -o 'changed: .*'`
 		directories = `rm in/?; mkdir -p in/a/x in/b; echo 1 >in/a/x/f; job '*/'; `
 	)
 	for name, c := range map[string]struct{ script, want string }{

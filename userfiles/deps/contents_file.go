@@ -46,11 +46,11 @@ func appendContent(b []byte, path string, e *content) []byte {
 }
 
 // NewContents returns contents that know no file.
-func NewContents() *Contents { return &Contents{files: map[string]*content{}} }
+func NewContents() *Contents { return &Contents{files: map[string]*content{}, relinked: map[string]bool{}} }
 
 // DecodeContents returns stored contents, and the size of their valid part. Empty data has none.
 func DecodeContents(data []byte) (c *Contents, valid int) {
-	c = &Contents{files: make(map[string]*content, len(data)/(2*contentBytes))}
+	c = &Contents{files: make(map[string]*content, len(data)/(2*contentBytes)), relinked: map[string]bool{}}
 	if len(data) < contentsHeadBytes {
 		return c, 0
 	}

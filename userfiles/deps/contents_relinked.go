@@ -8,7 +8,7 @@ import (
 )
 
 // Tasks may each link a large input, which moves only its change time. Reading it for each would take too long, and taking each link for
-// an edit would repeat them forever. So it is read once, after the last task.
+// an edit would repeat them forever. So it is read at most once beside them, and once after the last.
 
 // deferRelinked notes a large input whose key has changed during this run, while its size and time have not. If its digest is known, it
 // returns the recorded attributes: a later reading that finds another content replaces them, and so repeats the task.
@@ -23,9 +23,6 @@ func (c *Contents) deferRelinked(a Access, info fs.FileInfo) (recorded attribute
 	if ChangeTime(info) <= c.started || e != nil && e.actual == a.Stamp.Version && e.actual == now.version() {
 		return recorded, false
 	}
-	if c.relinked == nil {
-		c.relinked = map[string]bool{}
-	}
 	c.relinked[contentKey(a.Path)] = true
 	if e == nil || e.digest == 0 || e.actualTime != now.sizeAndTime() {
 		return recorded, false
@@ -38,7 +35,7 @@ func (c *Contents) deferRelinked(a Access, info fs.FileInfo) (recorded attribute
 func (c *Contents) readRelinked(ctx context.Context) {
 	c.mu.Lock()
 	paths := c.relinked
-	c.relinked = nil
+	c.relinked = map[string]bool{}
 	for path := range paths {
 		if e := c.files[path]; e != nil {
 			e.wasReadAgain = false

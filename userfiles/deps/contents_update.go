@@ -20,6 +20,10 @@ func (c *Contents) reconcile(path string, info fs.FileInfo, v View) *content {
 	if old != nil {
 		last, policy.TrustWeak = old.record(now, v, isByTask), old.isSeen && !v.IsSuspect
 	}
+	if last.Digest != 0 && old.wasReadAgain && now.size > MaxHashedBytes && !v.IsSuspect && last.Key != now.version() {
+		c.relinked[path] = true
+		return old
+	}
 	ctx := c.context()
 	c.mu.Unlock()
 	next, err := fileversion.Update(ctx, f, last, policy)
@@ -73,8 +77,6 @@ func (e *content) record(now attributes, v View, isByTask bool) fileversion.Reco
 	case !isByTask || e.actual == now.version():
 	case v.IsWritten, !hasSameTime, e.recorded.isExecutable() != now.isExecutable():
 		return fileversion.Record{}
-	case e.wasReadAgain && now.size > MaxHashedBytes: // each task may link it
-		r.Digest = 0
 	}
 	return r
 }

@@ -158,7 +158,9 @@ func (d Disk) stampFile(path string, info fs.FileInfo, kind Kind, known Stamp) S
 		return known
 	case kind == File:
 		s.Content, s.Version = cmp.Or(now.Digest, now.ID), now.Key
-	case now.Key == 0, now.Key == last.Key: // it has not settled, or its weak key is all that is known
+	case now.Key == 0:
+		s.Version = 0
+	case now.Key == last.Key: // its weak key is all that is known
 		return Stamp{Kind: Unknown}
 	}
 	return s

@@ -46,7 +46,7 @@ type Stamp struct {
 	Mode Mode
 	// Content is a hash of a link's target, or of a File's bytes. For other files it covers size and modification time.
 	Content uint64
-	// Version is the key of a file, or that of its recorded attributes. It is 0 for a File that had not settled.
+	// Version is the key of a file, or that of its recorded attributes. It is 0 if the file had not settled.
 	Version uint64
 }
 
@@ -58,7 +58,7 @@ func (s Stamp) Equal(other Stamp) bool {
 	if s.Mode != 0 && other.Mode != 0 && s.Mode != other.Mode {
 		return false
 	}
-	return s.Kind != LargeFile && s.Kind != KeyedFile || s.Version == other.Version
+	return s.Kind != LargeFile && s.Kind != KeyedFile || s.Version == other.Version && s.Version != 0
 }
 
 // Files are the present files. Relative paths begin at the working directory.
