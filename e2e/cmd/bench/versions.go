@@ -17,14 +17,18 @@ const (
 	firstReadTarget, unchangedReadTarget = 1.05, 0.01
 	firstTaskTarget                      = 2
 
+	taskBytesPerSecond = 100e6
+	// countRead uses the counters of the shell, which include those of the children that it has waited for.
+	countRead = `awk '/^rchar/ { r = $2 } /^wchar/ { w = $2 } END { printf "%.0f", (r > w ? r - w : 1) }' /proc/$$/io; true`
+
 	firstTaskFiles, firstTaskPairs = 200, 5
 	firstTaskLarge, firstTaskSmall = 100_000_000, 100_000 // B of each file
 
-	// versionsJob reads a byte of each file. Its tasks print when they have begun.
+	// versionsJob reads a byte of each file. Its tasks print when they have begun, and then leave Sheaf time to read beside them.
 	versionsJob = `job "j" {
   input "in" { source = "in" }
   split { glob = "*" }
-  shell = "date +%s%N; head -c 1 ${item.path} >/dev/null"
+  shell = "date +%s%N; head -c 1 ${item.path} >/dev/null; sleep $pause"
 }`
 )
 
@@ -36,11 +40,11 @@ func (b *bench) versions(ctx context.Context) error {
 	}
 	defer os.RemoveAll(s.dir)
 	r := &everydayRun{shellBench: s, work: filepath.Join(s.dir, "work")}
-	r.env = []string{"PATH=" + r.dir + ":" + os.Getenv("PATH"), "HOME=" + filepath.Join(r.work, "home"), "SHEAF_ENGINE=none"}
+	r.env = []string{"PATH=" + r.dir + ":" + os.Getenv("PATH"), "HOME=" + filepath.Join(r.work, "home"), "SHEAF_ENGINE=none", "pause=0"}
 	if _, err := s.measure(ctx, "mkdir -p work/{home,texts}; echo '"+versionsJob+"' >work/job.hcl"); err != nil {
 		return err
 	}
-	const resume, job = `agent run 'in/*' -resume -- head -c 1`, "agent run job.hcl"
+	const resume, job = `agent run 'in/*' -resume -- 'head -c 1 {}; sleep $pause'`, "agent run job.hcl"
 	for _, c := range []struct {
 		key, name, line string
 		size            int
@@ -57,7 +61,8 @@ func (b *bench) versions(ctx context.Context) error {
 	return r.compareFirstTasks(ctx)
 }
 
-// countReading adds the bytes that a first and an unchanged run read, relative to the size of the inputs.
+// countReading adds the bytes that a first and an unchanged run read, relative to the size of the inputs. Without root, a job
+// copies some inputs for its tasks. That is counted by what it writes, and left out.
 func (r *everydayRun) countReading(ctx context.Context, key, name, line string, size int) error {
 	n := max(2, r.scaled(versionsBytes/size))
 	setup := fmt.Sprintf("%s; rm -rf in; mkdir in; head -c %d /dev/urandom | split -b %d - in/", forgetAll, n*size, size)
@@ -69,8 +74,7 @@ func (r *everydayRun) countReading(ctx context.Context, key, name, line string, 
 		key, name string
 		target    float64
 	}{{key, "a first run", firstReadTarget}, {key + ".unchanged", "an unchanged run", unchangedReadTarget}} {
-		// The counter of a process includes those of the children that it has waited for.
-		read, err := r.printedNumber(ctx, line+` >/dev/null; sed -n 's/^rchar: //p' /proc/$$/io; true`)
+		read, err := r.printedNumber(ctx, fmt.Sprintf("pause=%.3f %s >/dev/null; %s", float64(size)/taskBytesPerSecond, line, countRead))
 		if err != nil {
 			return err
 		}
