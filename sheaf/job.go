@@ -95,7 +95,10 @@ const MaxPartitions = 10_000_000
 
 // The digest of a trigger's input begins with a SHA-256. For local files, these many bytes follow: from their versions, or for a job with
 // by_time. Each form has its own length, so that two are known to be comparable only in their beginning.
-const VersionsDigestBytes, ByTimeDigestBytes = 16, 8
+const (
+	VersionsDigestBytes = 16
+	ByTimeDigestBytes   = 8
+)
 
 // MaxLargest is the maximum number of partitions that a run marks as much larger than the others. They are placed
 // first.

@@ -95,7 +95,8 @@ func newFileStat(info fs.FileInfo) fileStat {
 	}
 	st := fileStat{kind: sheaf.EntryDevice, size: info.Size(), mtime: info.ModTime().UnixNano()}
 	number, changed := inode.Version(info) // only clients stamp files, and they need Linux
-	st.fileKey = fileKey{fileversion.State{Size: st.size, Modified: st.mtime, Changed: changed, Inode: number}.Key(), info.Mode()&0o111 != 0}
+	state := fileversion.State{Size: st.size, Modified: st.mtime, Changed: changed, Inode: number}
+	st.fileKey = fileKey{state.Key(), info.Mode()&0o111 != 0}
 	switch mode := info.Mode(); {
 	case mode.IsRegular():
 		st.kind = sheaf.EntryFile

@@ -60,7 +60,6 @@ func TestNeedlessRepeatsAreCheap(t *testing.T) {
 // TestRolesOfFiles has what the oracle does not.
 func TestRolesOfFiles(t *testing.T) {
 	t.Parallel()
-	const large = `head -c 17M /dev/zero >big; `
 	runScripts(t, map[string]script{
 		"a failed task shares a file": {line: counted + `command='echo {} >la$(echo st); [ {} = c/a ] || printenv _ok'
 			exits 3 go; _ok=1 go; go`, stdout: both + onlyB + none},

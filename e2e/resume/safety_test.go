@@ -85,7 +85,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 		"an edit is not applied twice": {
 			{line: `echo s/^/X/ >edit.sed; ` + editing},
 			{line: `echo s/^/Y/ >edit.sed; exits 3 ` + editing, stderr: "the results of 3 items are missing or out of date"},
-			{line: `exits 3 ` + strings.Replace(editing, " -- ", " -redo a.txt -- ", 1), stderr: "the results of 2 items are missing or out of date"},
+			{line: `exits 3 ` + strings.Replace(editing, " -- ", " -redo a.txt -- ", 1),
+				stderr: "the results of 2 items are missing or out of date"},
 			{line: `cat *.txt`, stdout: "YXaXbXc"},
 		},
 		"a task appends again": {

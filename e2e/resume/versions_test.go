@@ -8,8 +8,8 @@ const (
 	// patch changes a byte between the places that samples would cover, and restores the time.
 	patch = `patch() { touch -r $1 ~/time; printf X | dd of=$1 bs=1 seek=$2 conv=notrunc status=none; touch -r ~/time $1; }; `
 	// lease holds c/a as Samba does, until a moment after somebody has asked for it.
-	lease = `mkfifo ~/held; python3 -c 'import fcntl as f, signal as s, sys, time; s.pthread_sigmask(s.SIG_BLOCK, [s.SIGIO]); a = open("c/a")
-f.fcntl(a, f.F_SETLEASE, f.F_WRLCK); open(sys.argv[1], "w").close(); s.sigwait([s.SIGIO]); time.sleep(0.3)' ~/held & cat ~/held; `
+	lease = `mkfifo ~/held; python3 -c 'import fcntl as f, signal as s, sys, time; s.pthread_sigmask(s.SIG_BLOCK, [s.SIGIO])
+a = open("c/a"); f.fcntl(a, f.F_SETLEASE, f.F_WRLCK); open(sys.argv[1], "w").close(); s.sigwait([s.SIGIO]); time.sleep(0.3)' ~/held & cat ~/held; `
 )
 
 // resumeWith defines r, which resumes a command with further flags, and prints the tally.
@@ -58,14 +58,16 @@ func TestVersionsOfPins(t *testing.T) {
 		"a directory":           {line: dirs + "r; " + checkout + "r; head -n 1 c/d/a", stdout: "x1\n"},
 		"a row":                 {line: rows + "r; " + checkout + "r; cat c/a", stdout: "x1\n"},
 		"a row, after -by-time": {line: rows + "truncate -s 17M c/a; r -by-time; chmod 700 c/a; r; head -n 1 c/a", stdout: "x1\n"},
-		"a row that is touched during a run": {line: `printf 'f\nc/a\n' >t.csv; r() { agent run -rows t.csv -resume -- 'if [ {f} = c/b ]; ` +
-			`then touch c/$(echo A | tr A a); cat c/? >/dev/null; fi; sed -i s/^/x/ {f}'; }; r; echo c/b >>t.csv; r; r; cat c/a`, stdout: "x1\n"},
+		"a row touched during a run": {line: `printf 'f\nc/a\n' >t.csv; r() { agent run -rows t.csv -resume -- 'if [ {f} = c/b ]; ` +
+			`then touch c/$(echo A | tr A a); cat c/? >/dev/null; fi; sed -i s/^/x/ {f}'; }; r; echo c/b >>t.csv; r; r; cat c/a`,
+			stdout: "x1\n"},
 		"-redo":                   {line: edit + "r; r -redo c/a; r; cat c/?; " + saved, stdout: "xx1\nx2\nx1\n"},
 		"-redo saves each time":   {line: edit + "r; r -redo ./c/a; r -redo '*/a'; " + saved + " | sort", stdout: "x1\nxx1\n"},
 		"-redo of a row":          {line: rows + "r; r -redo ./c/a; cat c/a; " + saved, stdout: "xx1\nx1\n"},
 		"-redo without quotes":    {line: edit + "r; exits 2 r -redo c/?; cat c/?", stdout: "x1\nx2\n", want: "put the glob in quotes"},
 		"-redo of a literal name": {line: `mv c/b 'c/*'; ` + edit + "r; r -redo 'c/*'; cat c/a 'c/*'", stdout: "x1\nxx2\n"},
-		"-redo without a match":   {line: edit + "r; exits 2 r -redo c/a -redo d; cat c/a", stdout: "x1\n", want: `-redo "d": no item matches`},
+		"-redo without a match": {line: edit + "r; exits 2 r -redo c/a -redo d; cat c/a", stdout: "x1\n",
+			want: `-redo "d": no item matches`},
 		"-redo that has failed": {line: `r() { agent run 'c/?' -resume "$@" -- 'echo ran:{/} >&2; test -z "$(cat /proc/self/environ | ` +
 			`tr "\0" "\n" | grep ^FAI[L]=)"'; }; r; FAIL=1 exits 3 r -redo c/a; r`, calls: "a a a b"},
 	})
@@ -102,9 +104,10 @@ func TestEditedSharedFile(t *testing.T) {
 		"unchanged": {line: define + "touch db; r -resume", stdout: "10\n10\n", calls: "a b"},
 		"-rerun": {line: define + edit + "exits 2 r -resume; exits 2 r -resume; r -resume -rerun; r -resume", stdout: "50\n50\n50\n50\n",
 			calls: "a a b b", want: `"db" has changed`},
-		"-dry-run":           {line: define + edit + "r -resume -dry-run", calls: "a b", want: `a real run would stop: "db" has changed`},
-		"-accept":            {line: define + edit + "r -resume -accept; r -resume", stdout: "10\n10\n10\n10\n", calls: "a b"},
-		"-ignore":            {line: define + edit + "r -resume -ignore db", stdout: "10\n10\n", calls: "a b"},
-		"after -only-failed": {line: define + edit + "r -only-failed >/dev/null; exits 2 r -resume", calls: "a b", want: `"db" has changed`},
+		"-dry-run": {line: define + edit + "r -resume -dry-run", calls: "a b", want: `a real run would stop: "db" has changed`},
+		"-accept":  {line: define + edit + "r -resume -accept; r -resume", stdout: "10\n10\n10\n10\n", calls: "a b"},
+		"-ignore":  {line: define + edit + "r -resume -ignore db", stdout: "10\n10\n", calls: "a b"},
+		"after -only-failed": {line: define + edit + "r -only-failed >/dev/null; exits 2 r -resume", calls: "a b",
+			want: `"db" has changed`},
 	})
 }

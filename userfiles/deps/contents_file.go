@@ -46,7 +46,9 @@ func appendContent(b []byte, path string, e *content) []byte {
 }
 
 // NewContents returns contents that know no file.
-func NewContents() *Contents { return &Contents{files: map[string]*content{}, relinked: map[string]bool{}} }
+func NewContents() *Contents {
+	return &Contents{files: map[string]*content{}, relinked: map[string]bool{}}
+}
 
 // DecodeContents returns stored contents, and the size of their valid part. Empty data has none.
 func DecodeContents(data []byte) (c *Contents, valid int) {

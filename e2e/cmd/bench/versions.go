@@ -103,8 +103,8 @@ func (r *everydayRun) compareFirstTasks(ctx context.Context) error {
 		}
 	}
 	large, small := median(waits[0]).Seconds(), median(waits[1]).Seconds()
-	r.add(Figure{Key: "versions.start", Name: "the first task of a job over 20 GB, in times one over 20 MB", Value: large / small, Unit: "x",
-		Target: firstTaskTarget, AtMost: true, Detail: fmt.Sprintf("medians of %.3f s and %.3f s", large, small)})
+	r.add(Figure{Key: "versions.start", Name: "the first task of a job over 20 GB, in times one over 20 MB", Value: large / small,
+		Unit: "x", Target: firstTaskTarget, AtMost: true, Detail: fmt.Sprintf("medians of %.3f s and %.3f s", large, small)})
 	return nil
 }
 

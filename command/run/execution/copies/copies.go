@@ -127,7 +127,8 @@ func (t *Transport) upload(ctx context.Context, tree *project.Tree, generated []
 			continue
 		}
 		printer := upload.Printers(t.ui)("the " + layer.name + " files")
-		sent, err := t.keeper.Send(ctx, upload.Tree{Root: tree.Root(), Files: layer.files, ByTime: t.in.Work.Request.Resume.ByTime}, printer)
+		files := upload.Tree{Root: tree.Root(), Files: layer.files, ByTime: t.in.Work.Request.Resume.ByTime}
+		sent, err := t.keeper.Send(ctx, files, printer)
 		if err != nil {
 			return err
 		}
