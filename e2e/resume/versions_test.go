@@ -28,8 +28,9 @@ func TestVersionsOfFiles(t *testing.T) {
 		"an edit of a large input": {line: patch + large + readBig + "r; r; patch big 7123457; r; r", stdout: both + none + both + none},
 		"an edit in a directory of -with": {line: patch + "mkdir d; truncate -s 2M d/x; " + read + "r -with d; touch d/x; r -with d; " +
 			"patch d/x 5; r -with d", stdout: both + none + both},
-		"large files are read beside the tasks": {line: "truncate -s 20M c/a ~/big; " +
+		"large files are read beside the tasks": {line: "truncate -s 130M c/a; truncate -s 20M ~/big; " +
 			resumeWith("head -c 1 {} $HOME/b?g >/dev/null; sleep 3") + "r; touch ~/big; " + checkout + "r", stdout: both + none},
+		"a link to a library": {line: large + readBig + "r; ln big link; r", stdout: both + none},
 		"an item that keeps growing": {line: "truncate -s 15M c/a; " + read + "r; until [ -e ~/stop ]; do echo >>c/a; done & " +
 			"until [ $(wc -c <c/a) -gt 15728640 ]; do :; done; r; touch ~/stop; wait $!",
 			stdout: both + onlyA},

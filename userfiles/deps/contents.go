@@ -31,6 +31,9 @@ type Contents struct {
 
 	log        contentsLog
 	due, large fileversion.Reader // see queue
+	extra      []string           // large files that are due once hasTasks is set
+	extraBytes int64
+	hasTasks   bool
 	reads      singleflight.Group
 	relinked   map[string]bool // see deferRelinked
 }

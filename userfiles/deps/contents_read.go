@@ -32,10 +32,20 @@ func (c *Contents) queue(path string, info fs.FileInfo, e *content) {
 	switch _, isWeak := fileversion.Key(path, info); {
 	case isWeak || c.IsPortable || info.Size() <= MaxHashedBytes:
 		c.due.Add(path)
-	case !netfs.HasFile(path, info): // it would take the tasks' bandwidth
+	case netfs.HasFile(path, info): // it would take the tasks' bandwidth
+	case e.isWritten || c.extraBytes+info.Size() > maxExtraBytes:
 		c.large.Add(path)
+	case c.hasTasks:
+		c.extraBytes += info.Size()
+		c.due.Add(path)
+	default:
+		c.extraBytes, c.extra = c.extraBytes+info.Size(), append(c.extra, path)
 	}
 }
+
+// maxExtraBytes is how much of its large inputs a run with tasks reads even if those are short. It covers common libraries, which each
+// new environment links again.
+const maxExtraBytes = 128 << 20
 
 // Digest returns that of a file for which Observe has reported a size and a [Version], and reads it unless that has happened. A file that
 // was only peeked at is read each time. It fails if the recorded content is another, as for a file that Observe could not read.
@@ -85,7 +95,15 @@ func (c *Contents) complete(ctx context.Context, path string) error {
 func (c *Contents) readLater(ctx context.Context, path string) { _ = c.complete(ctx, path) }
 
 // ReadLarge has large files read from now on, until Await.
-func (c *Contents) ReadLarge() { c.large.Start() }
+func (c *Contents) ReadLarge() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, path := range c.extra {
+		c.due.Add(path)
+	}
+	c.extra, c.hasTasks = nil, true
+	c.large.Start()
+}
 
 const (
 	// progressInterval is how often Await reports its progress.
