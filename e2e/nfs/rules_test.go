@@ -100,10 +100,10 @@ func TestServerClock(t *testing.T) {
 			s.share.Skew))
 		s.run(A, `echo a >a; echo b >b; echo 'if [ $1 = a ]; then echo edited >>a; else echo old >result; fi' >task.sh
 			agent run a b -- sh task.sh {}`)
-		s.run(B, `sed -i s/old/new/ task.sh; agent run a b -resume -- sh task.sh {}`)
+		s.run(B, `sed -i s/old/new/ task.sh; exits 3 agent run a b -resume -- sh task.sh {}`, `have edited files: "a"`)
 		s.want("a", "a edited")
 		s.want("result", "new")
-		s.run(A, `agent run a b -resume -- sh task.sh {}`, "2 of 2 items done")
+		s.run(A, `exits 3 agent run a b -resume -- sh task.sh {}`, "2 of 2 items done")
 	})
 }
 
