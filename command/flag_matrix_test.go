@@ -124,7 +124,7 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	// -ui prints an address to stderr; see TestRunServesPage in e2e/page.
 	`^run -ui (data/|-- )`,
 	// -with, -ignore and -by-time show in the next run with -resume, and -resume needs an earlier run.
-	`^run (-((with|ignore) more|by-time) data/|-resume -dry-run )`,
+	`^run (-(with|ignore) more data/|-by-time |-resume -dry-run )`,
 	`^run -no-trace `, // the default in place, without -resume
 	// -dry-run is added to a real command, so it accepts the flags that say how tasks would run.
 	`^run -(checkpoint|cores|gpus|ignore|j|keep-failed|max-memory|memory|retries|stop-after|tag|timeout|tolerate|ui|with) .*-dry-run `,

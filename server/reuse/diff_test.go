@@ -12,6 +12,7 @@ import (
 // TestReasonOfUnchangedFiles: if no file is new, then the grouping changed, or the row of a table is new.
 func TestReasonOfUnchangedFiles(t *testing.T) {
 	v := &shard.View{Atoms: []shard.Atom{{Path: "/in/a", Tag: "1"}}}
+	previous := map[string]formerAtom{"/in/a": {true, 0, "1"}}
 	for _, tt := range []struct {
 		split *sheaf.Split
 		want  string
@@ -20,7 +21,7 @@ func TestReasonOfUnchangedFiles(t *testing.T) {
 		{&sheaf.Split{Rows: &sheaf.Rows{Columns: []string{"a"}}}, "run r had no partition with these values"},
 	} {
 		d := &differ{last: &state.Run{ID: "r", Job: &sheaf.Job{Split: tt.split}}}
-		if got := d.compare(manifests{}, v, map[string]formerAtom{"/in/a": {true, 0, "1"}}, nil); !slices.Equal(got, []string{tt.want}) {
+		if got := d.compare(manifests{job: d.last.Job}, v, previous, nil); !slices.Equal(got, []string{tt.want}) {
 			t.Errorf("%+v: got %q, want %q", tt.split, got, tt.want)
 		}
 	}
