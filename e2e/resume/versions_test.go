@@ -9,7 +9,8 @@ const (
 	patch = `patch() { touch -r $1 ~/time; printf X | dd of=$1 bs=1 seek=$2 conv=notrunc status=none; touch -r ~/time $1; }; `
 	// lease holds c/a as Samba does, until a moment after somebody has asked for it.
 	lease = `mkfifo ~/held; python3 -c 'import fcntl as f, signal as s, sys, time; s.pthread_sigmask(s.SIG_BLOCK, [s.SIGIO])
-a = open("c/a"); f.fcntl(a, f.F_SETLEASE, f.F_WRLCK); open(sys.argv[1], "w").close(); s.sigwait([s.SIGIO]); time.sleep(0.3)' ~/held & cat ~/held; `
+a = open("c/a"); f.fcntl(a, f.F_SETLEASE, f.F_WRLCK); open(sys.argv[1], "w").close(); s.sigwait([s.SIGIO])
+time.sleep(0.3)' ~/held & cat ~/held; `
 )
 
 // resumeWith defines r, which resumes a command with further flags, and prints the tally.

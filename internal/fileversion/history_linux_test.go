@@ -40,7 +40,8 @@ var fileSystems = map[string]fileSystem{
 	"ext4":  {create: "truncate -s 32M image; mkfs.ext4 -q image", mount: "mount -o loop image disk"},
 	"xfs":   {create: "truncate -s 300M image; mkfs.xfs -q -l size=64m -K image", mount: "mount -o loop image disk"},
 	"tmpfs": {mount: "mount -t tmpfs -o size=20m none disk", isVolatile: true},
-	"overlayfs": {create: "truncate -s 32M image; mkfs.ext4 -q image; mkdir below; mount -o loop image below; mkdir below/l below/u below/w",
+	"overlayfs": {create: "truncate -s 32M image; mkfs.ext4 -q image; mkdir below; mount -o loop image below; " +
+		"mkdir below/l below/u below/w",
 		mount: "mount -t overlay none -o lowerdir=below/l,upperdir=below/u,workdir=below/w disk"},
 	"fuse": {create: "mkdir server", mount: "bindfs server disk", isFUSE: true},
 	// As on a mounted bucket.

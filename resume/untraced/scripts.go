@@ -45,7 +45,7 @@ func (c *Fallback) findChanges() changes {
 			view.KnownUntil = c.history.LastRun().End
 		}
 		changed := deps.ChangeTime(stamp.Contents().Observe(path, info, view))
-		mayBeOther := changed > last.other.time && !journal.AnyHas(c.history.Runs, changed) && !c.history.IsPortable // all are new in a copy
+		mayBeOther := changed > last.other.time && !journal.AnyHas(c.history.Runs, changed) && !c.history.IsPortable // all is new in a copy
 		if changed <= last.script.time && !mayBeOther {
 			continue
 		}
