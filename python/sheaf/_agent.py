@@ -82,7 +82,8 @@ def advice(text: str) -> str:
     text = re.sub(r"add -(ignore|redo) (?!PATH|GLOB)(.+)", lambda match: f"add {match[1]}={shlex.split(match[2])[0]!r}", text)
     text = re.sub(r"^-redo\b ?", "redo=", text)
     text = re.sub(r"(?<= with )-with\b(?! PATH| DIR)", "with_=", text)
-    return re.sub(r"(?<!\S)-(with|project|ignore|redo) (PATH|DIR|GLOB)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
+    return re.sub(r"(?<!\S)-(with|project|ignore|redo) (PATH|DIR|GLOB)\b",
+                  lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
 
 
 def _shared_paths(flags: re.Match[str]) -> str:
