@@ -30,6 +30,7 @@ func TestRegions(t *testing.T) {
 		{"a killed pipeline of another region", killedPipelineElsewhere, false},
 		{"resuming in another region", resumeElsewhere, false},
 		{"reuse after changes and faults", reuseHistories, false},
+		{"a huge file in another region", hugeFileElsewhere, false},
 		{"a count with reuse abroad", countAbroad, false},
 		{"a reduce of unchanged outputs", reduceAgain, false},
 		{"nightly totals", nightlyTotals, false},

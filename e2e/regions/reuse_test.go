@@ -214,6 +214,31 @@ func countAbroad(f *federation, t *testing.T) {
 	}
 }
 
+// hugeFileElsewhere: a region read all of its input before the run could begin.
+func hugeFileElsewhere(f *federation, t *testing.T) {
+	path := filepath.Join(f.eu.Shared, "huge", "file")
+	writeFile(t, path, "")
+	if err := os.Truncate(path, 1<<40); err != nil {
+		t.Fatal(err)
+	}
+	defer os.Remove(path)
+	f.us.Submit("huge", fmt.Sprintf(`job "huge" {
+  reuse = true
+  input "in" {
+    source = %q
+    region = "eu"
+  }
+  split { glob = "/**/file" }
+  shell = "true"
+  multiregion {
+    region "eu" {}
+  }
+}`, filepath.Dir(path)))
+	if s := f.us.WaitRun("huge", "it ends, because no node has the space", harness.Finished); s.Bytes != 1<<40 {
+		t.Errorf("got %+v, want a run that has listed the file", s)
+	}
+}
+
 // reduceAgain: each night's reduce fetched all outputs of the other regions, although few had changed.
 func reduceAgain(f *federation, t *testing.T) {
 	const size = 4 << 20

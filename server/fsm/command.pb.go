@@ -2326,17 +2326,18 @@ func (x *RegisterJob) GetSubmitter() string {
 
 // Share identifies a run of another region, its home.
 type Share struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Home          string                 `protobuf:"bytes,1,opt,name=home,proto3" json:"home,omitempty"`              // its name in the federation
-	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`        // ID of its cluster
-	Epoch         uint32                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`           // of its state: raised when a snapshot is restored there
-	Created       uint64                 `protobuf:"varint,4,opt,name=created,proto3" json:"created,omitempty"`       // index at which its log registered the run
-	Partitions    uint32                 `protobuf:"varint,5,opt,name=partitions,proto3" json:"partitions,omitempty"` // of the run, if its job has a split
-	Lists         string                 `protobuf:"bytes,6,opt,name=lists,proto3" json:"lists,omitempty"`            // not empty: this is no share of that run, but only lists inputs for it
-	First         uint32                 `protobuf:"varint,7,opt,name=first,proto3" json:"first,omitempty"`           // of such a listing: the number of its first partition
-	Manifest      []byte                 `protobuf:"bytes,8,opt,name=manifest,proto3" json:"manifest,omitempty"`      // root of the run's manifest
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Home            string                 `protobuf:"bytes,1,opt,name=home,proto3" json:"home,omitempty"`                                                 // its name in the federation
+	Cluster         string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                                           // ID of its cluster
+	Epoch           uint32                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`                                              // of its state: raised when a snapshot is restored there
+	Created         uint64                 `protobuf:"varint,4,opt,name=created,proto3" json:"created,omitempty"`                                          // index at which its log registered the run
+	Partitions      uint32                 `protobuf:"varint,5,opt,name=partitions,proto3" json:"partitions,omitempty"`                                    // of the run, if its job has a split
+	Lists           string                 `protobuf:"bytes,6,opt,name=lists,proto3" json:"lists,omitempty"`                                               // not empty: this is no share of that run, but only lists inputs for it
+	First           uint32                 `protobuf:"varint,7,opt,name=first,proto3" json:"first,omitempty"`                                              // of such a listing: the number of its first partition
+	Manifest        []byte                 `protobuf:"bytes,8,opt,name=manifest,proto3" json:"manifest,omitempty"`                                         // root of the run's manifest
+	SparesOldStamps bool                   `protobuf:"varint,9,opt,name=spares_old_stamps,json=sparesOldStamps,proto3" json:"spares_old_stamps,omitempty"` // level 26, of a listing: as in RunSpec
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Share) Reset() {
@@ -2423,6 +2424,13 @@ func (x *Share) GetManifest() []byte {
 		return x.Manifest
 	}
 	return nil
+}
+
+func (x *Share) GetSparesOldStamps() bool {
+	if x != nil {
+		return x.SparesOldStamps
+	}
+	return false
 }
 
 type PutChunk struct {
@@ -6152,7 +6160,7 @@ const file_command_proto_rawDesc = "" +
 	"\x05rerun\x18\x04 \x01(\bR\x05rerun\x12\x12\n" +
 	"\x04home\x18\x05 \x01(\tR\x04home\x12)\n" +
 	"\x05share\x18\x06 \x01(\v2\x13.sheaf.fsm.v1.ShareR\x05share\x12\x1c\n" +
-	"\tsubmitter\x18\x14 \x01(\tR\tsubmitter\"\xcd\x01\n" +
+	"\tsubmitter\x18\x14 \x01(\tR\tsubmitter\"\xf9\x01\n" +
 	"\x05Share\x12\x12\n" +
 	"\x04home\x18\x01 \x01(\tR\x04home\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -6163,7 +6171,8 @@ const file_command_proto_rawDesc = "" +
 	"partitions\x12\x14\n" +
 	"\x05lists\x18\x06 \x01(\tR\x05lists\x12\x14\n" +
 	"\x05first\x18\a \x01(\rR\x05first\x12\x1a\n" +
-	"\bmanifest\x18\b \x01(\fR\bmanifest\">\n" +
+	"\bmanifest\x18\b \x01(\fR\bmanifest\x12*\n" +
+	"\x11spares_old_stamps\x18\t \x01(\bR\x0fsparesOldStamps\">\n" +
 	"\bPutChunk\x122\n" +
 	"\x05chunk\x18\x01 \x01(\v2\x1c.sheaf.wire.v1.ManifestChunkR\x05chunk\"?\n" +
 	"\fSealManifest\x12/\n" +

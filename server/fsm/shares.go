@@ -41,7 +41,7 @@ func (s *step) openShare(r *state.Run, c *Share) error {
 		return err
 	}
 	r.Share = &state.Share{Home: c.Home, Cluster: c.Cluster, Epoch: c.Epoch, Created: c.Created, Lists: sheaf.RunID(c.Lists),
-		First: c.First, Manifest: table.Digest(c.manifest())}
+		First: c.First, Manifest: table.Digest(c.manifest()), SparesOldStamps: c.SparesOldStamps && s.Level() >= level.Versions}
 	if c.Lists != "" {
 		return nil
 	}

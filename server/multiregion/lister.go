@@ -32,6 +32,7 @@ var errEmptyPart = errors.New("it sent neither a chunk nor a seal")
 type Hub interface {
 	Connected(node sheaf.NodeID) bool
 	Unsupported(region sheaf.NodeID, r *state.Run) string
+	MaySpareOldStamps(snap *state.Snapshot, r *state.Run) bool
 }
 
 // Lister has other regions list the inputs that only they can read. The log has the split attempts, so that a new leader repeats the
@@ -171,6 +172,7 @@ func (l *Lister) fetchManifest(ctx context.Context, x *listing) error {
 	stream, err := wire.NewRegionsClient(conn).ListInputs(ctx, &wire.ListInputsRequest{
 		Run: string(x.run), Created: r.Created, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), SplitAttempt: x.attempt,
 		JobJson: state.EncodeJob(r.ListingJob(x.region)), FirstPartition: r.FirstListed(),
+		SparesOldStamps: l.hub.MaySpareOldStamps(snap, r),
 	})
 	for err == nil {
 		var part *wire.PutManifestRequest

@@ -65,11 +65,12 @@ func (m manifests) by(how method) manifests {
 // SparesOldStamps reports whether a split of a job can leave out the stamps of 0.10.0, which cost reading its inputs. They are needed until
 // a whole run with versions has taken over the outputs of the runs without. r is the run of the split, or nil for a plan.
 func SparesOldStamps(chunks Chunks, snap *state.Snapshot, job *sheaf.Job, r *state.Run) bool {
-	// A run is compared by one method, and another region may have only the old one. Only the home of a share knows the earlier runs.
-	if snap.Level() < level.Versions || job.Multiregion != nil || r != nil && r.Share != nil {
+	switch {
+	case snap.Level() < level.Versions, r == nil && job.Multiregion != nil: // a plan does not ask for the levels of other regions
 		return false
-	}
-	if r != nil && r.Rerun {
+	case r != nil && r.Share != nil: // only its home knows the earlier runs
+		return r.Share.SparesOldStamps
+	case r != nil && r.Rerun:
 		return true
 	}
 	earlier := Earlier(snap, job.Namespace, job.Name, r)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
@@ -69,6 +70,18 @@ func (h *Hub) Unsupported(region sheaf.NodeID, r *state.Run) string {
 		return ""
 	}
 	return s.unsupported(r)
+}
+
+// MaySpareOldStamps reports whether the splits of a run can leave out the stamps of 0.10.0. A run is compared by one method, so each region
+// that lists inputs must be known to have the versions of files.
+func (h *Hub) MaySpareOldStamps(snap *state.Snapshot, r *state.Run) bool {
+	h.mu.Lock()
+	hasOlder := slices.ContainsFunc(r.Job.Inputs, func(in sheaf.Input) bool {
+		s := h.sessions[sheaf.RegionNode(in.Region)]
+		return in.Region != "" && in.Region != h.Federation && (s == nil || s.logLevel < level.Versions)
+	})
+	h.mu.Unlock()
+	return r.Job.Reuse && !hasOlder && h.SparesOldStamps != nil && h.SparesOldStamps(snap, r)
 }
 
 func (s *session) unsupported(r *state.Run) string {

@@ -33,14 +33,15 @@ const (
 
 // session is one node's stream.
 type session struct {
-	hub    *Hub
-	node   sheaf.NodeID
-	region string // the region that the node represents; empty for a client
-	level  uint32 // the highest that a region supports
-	number uint64
-	boot   string
-	cancel context.CancelCauseFunc
-	done   chan struct{} // closed by Hub.removeSession
+	hub      *Hub
+	node     sheaf.NodeID
+	region   string // the region that the node represents; empty for a client
+	level    uint32 // the highest that a region supports
+	logLevel uint32 // of a region
+	number   uint64
+	boot     string
+	cancel   context.CancelCauseFunc
+	done     chan struct{} // closed by Hub.removeSession
 
 	transient   *sheaf.NodeTransient                // nil for a lasting client
 	lateDigests map[preparedKey]*wire.PrepareResult // guarded by handling: see mayReportPrepared
@@ -115,7 +116,7 @@ func (h *Hub) serve(st stream, region string) error {
 	defer h.serving.Done()
 
 	s := &session{
-		hub: h, region: region, level: hello.Level, node: sheaf.NodeID(hello.Node),
+		hub: h, region: region, level: hello.Level, logLevel: hello.LogLevel, node: sheaf.NodeID(hello.Node),
 		number: hello.Session,
 		boot:   hello.BootId, cancel: cancel, done: make(chan struct{}), workDue: true,
 		wakeup: make(chan struct{}, 1), drained: make(chan struct{}, 1), specs: map[sheaf.RunID]specVersion{},
@@ -509,7 +510,7 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	} else if !r.Job.Splits() {
 		s.specs[run] = version
 	} else { // the split uses this spec; the partitions get another one that names the manifest
-		spec.SparesOldStamps = r.Job.Reuse && s.hub.SparesOldStamps != nil && s.hub.SparesOldStamps(snap, r)
+		spec.SparesOldStamps = s.hub.MaySpareOldStamps(snap, r)
 	}
 	if s.region != "" {
 		s.describeShare(spec, snap, r)

@@ -23,6 +23,8 @@ type Share struct {
 	First uint32      `json:"first,omitempty"` // the number of its first partition
 	// Lister is the number of the node that has listed inputs here. Only it may have their files.
 	Lister uint32 `json:"lister,omitempty"`
+	// SparesOldStamps says that the home compares a listing only by the versions of its files.
+	SparesOldStamps bool `json:"spares_old_stamps,omitempty"`
 }
 
 // WaitsForFiles reports whether the run is a share that has not received the list of files from its home yet.

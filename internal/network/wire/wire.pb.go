@@ -9700,17 +9700,18 @@ func (x *CopyManifestRequest) GetFirst() uint32 {
 }
 
 type ListInputsRequest struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Run            string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	Created        uint64                 `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"` // index at which the caller's log registered the run
-	Cluster        string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"`  // ID of the caller's cluster
-	Epoch          uint32                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`     // of the caller's state
-	SplitAttempt   uint32                 `protobuf:"varint,5,opt,name=split_attempt,json=splitAttempt,proto3" json:"split_attempt,omitempty"`
-	JobJson        []byte                 `protobuf:"bytes,6,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
-	FirstPartition uint32                 `protobuf:"varint,7,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"` // as in RunSpec
-	Once           bool                   `protobuf:"varint,8,opt,name=once,proto3" json:"once,omitempty"`                                           // no run waits for the listing, so it is deleted when the call ends
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Run             string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Created         uint64                 `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"` // index at which the caller's log registered the run
+	Cluster         string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"`  // ID of the caller's cluster
+	Epoch           uint32                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`     // of the caller's state
+	SplitAttempt    uint32                 `protobuf:"varint,5,opt,name=split_attempt,json=splitAttempt,proto3" json:"split_attempt,omitempty"`
+	JobJson         []byte                 `protobuf:"bytes,6,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
+	FirstPartition  uint32                 `protobuf:"varint,7,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"`      // as in RunSpec
+	Once            bool                   `protobuf:"varint,8,opt,name=once,proto3" json:"once,omitempty"`                                                // no run waits for the listing, so it is deleted when the call ends
+	SparesOldStamps bool                   `protobuf:"varint,9,opt,name=spares_old_stamps,json=sparesOldStamps,proto3" json:"spares_old_stamps,omitempty"` // as in RunSpec
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ListInputsRequest) Reset() {
@@ -9795,6 +9796,13 @@ func (x *ListInputsRequest) GetFirstPartition() uint32 {
 func (x *ListInputsRequest) GetOnce() bool {
 	if x != nil {
 		return x.Once
+	}
+	return false
+}
+
+func (x *ListInputsRequest) GetSparesOldStamps() bool {
+	if x != nil {
+		return x.SparesOldStamps
 	}
 	return false
 }
@@ -10805,7 +10813,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x13CopyManifestRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\x04R\acreated\x12\x14\n" +
-	"\x05first\x18\x03 \x01(\rR\x05first\"\xec\x01\n" +
+	"\x05first\x18\x03 \x01(\rR\x05first\"\x98\x02\n" +
 	"\x11ListInputsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\x04R\acreated\x12\x18\n" +
@@ -10814,7 +10822,8 @@ const file_wire_proto_rawDesc = "" +
 	"\rsplit_attempt\x18\x05 \x01(\rR\fsplitAttempt\x12\x19\n" +
 	"\bjob_json\x18\x06 \x01(\fR\ajobJson\x12'\n" +
 	"\x0ffirst_partition\x18\a \x01(\rR\x0efirstPartition\x12\x12\n" +
-	"\x04once\x18\b \x01(\bR\x04once\"e\n" +
+	"\x04once\x18\b \x01(\bR\x04once\x12*\n" +
+	"\x11spares_old_stamps\x18\t \x01(\bR\x0fsparesOldStamps\"e\n" +
 	"\x0eRelayedRecords\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.sheaf.wire.v1.ReadRecordsRequestR\arequest\"_\n" +

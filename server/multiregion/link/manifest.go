@@ -111,7 +111,7 @@ var errListingGone = status.Error(codes.Aborted, "the region has ended the listi
 func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsRequest, send func(*wire.PutManifestRequest) error) error {
 	id := listingID(home, req)
 	origin := &fsm.Share{Home: home, Cluster: req.Cluster, Epoch: req.Epoch, Created: req.Created, Lists: req.Run,
-		First: req.FirstPartition}
+		First: req.FirstPartition, SparesOldStamps: req.SparesOldStamps}
 	if err := l.admit(home, sheaf.RunID(req.Run), sheaf.RunID(id), req.JobJson, func() error {
 		return l.apply(ctx, fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: req.JobJson, Share: origin}))
 	}); err != nil {
