@@ -85,6 +85,8 @@ func TestRolesOfFiles(t *testing.T) {
 		"hidden files that the command names": {line: counted + `command='mkdir -p ~/.results; cp {} ~/.results/{/}'
 			go; rm -r ~/.results; go`,
 			stdout: both + both},
+		"links to a large input and copies of it": {line: counted + `head -c 17M /dev/zero >big; command='head -c1 big b$(echo ig)'; go
+			ln big link; go; cp -a big copy; mv copy big; go; touch big; go`, stdout: both + none + none + none},
 		"probed and listed files are not read": {line: counted + `mkdir data; truncate -s 2M data/x; touch -a -d 2001-01-01 data/x
 			command='ls -l data'; go; go; find data -type f -amin -60; touch -m data/x; go`, stdout: both + none + both},
 		"a directory becomes readable": {line: counted + `mkdir -p d/e; chmod 0 d/e; command='ls d/$(echo e) || true'

@@ -212,6 +212,10 @@ def test_files_count_by_content():
     assert run(by_time=True) == (["a", "b"], "")
     os.utime("a", (2, 2))
     assert run(by_time=True) == (["a", "b"], "a")
+    with pytest.raises(TypeError, match="write a glob"):
+        run(redo=True)
+    with pytest.raises(Exception, match='^redo="c": no item matches'):
+        run(redo="c")
 
 
 def test_results_stay_until_they_are_replaced():

@@ -22,18 +22,14 @@ func findRedone(globs []string, plan *Plan, isKnown bool) (map[int]bool, error) 
 	}
 	redone := map[int]bool{}
 	for _, glob := range globs {
-		found := false
-		for _, matches := range []func(string) bool{
-			func(value string) bool { return value == glob },
-			func(value string) bool { return matchesValue(glob, value) },
-		} {
-			for item, isFirst := 0, !found; isFirst && item < plan.Items; item++ {
-				if slices.ContainsFunc(plan.values(item), matches) {
-					redone[item], found = true, true
-				}
-			}
+		items := plan.findItems(func(value string) bool { return value == glob })
+		if len(items) == 0 {
+			items = plan.findItems(func(value string) bool { return matchesValue(glob, value) })
 		}
-		if found {
+		for _, item := range items {
+			redone[item] = true
+		}
+		if len(items) > 0 {
 			continue
 		}
 		err := sheaf.Invalid.Errorf("-redo %q: no item matches", glob)
@@ -43,6 +39,16 @@ func findRedone(globs []string, plan *Plan, isKnown bool) (map[int]bool, error) 
 		return nil, err.WithHintf("write a glob for items as they are listed, such as %s", redoGlob(plan, 0))
 	}
 	return redone, nil
+}
+
+// findItems returns the items that have a matching value.
+func (p *Plan) findItems(matches func(value string) bool) (items []int) {
+	for item := range p.Items {
+		if slices.ContainsFunc(p.values(item), matches) {
+			items = append(items, item)
+		}
+	}
+	return items
 }
 
 // values returns what the user may name an item by: its path, the file of a piece, or each value of a row.

@@ -69,7 +69,6 @@ func (r *everydayRun) countReading(ctx context.Context, key, name, line string, 
 	if _, err := measureCommand(r.script(ctx, setup, false)); err != nil {
 		return err
 	}
-	time.Sleep(time.Duration(r.scale * float64(inputAge)))
 	for _, run := range []struct {
 		key, name string
 		target    float64
