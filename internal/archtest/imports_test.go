@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 		"sheaf/workdir"},
 	"data/workspace": {"sheaf", "data/beneath", "data/rmtree", "data/sparse", "data/inotify", "sheaf/workdir"},
 	"data/output": {"sheaf", "data/output", "data/beneath", "data/rmtree", "data/symlink", "data/sparse", "internal/durable",
-		"data/dialect", "data/bucket", "internal/copytree"},
+		"data/dialect", "data/bucket", "internal/copytree", "userfiles/deliver"},
 	"data/publish":       {"sheaf", "data/output", "data/sparse", "data/source", "data/bucket"},
 	"data/bucket":        {"sheaf", "data/source/s3"},
 	"drivers":            {"sheaf", "drivers/driverpb", "sheaf/workdir"},
@@ -110,7 +110,8 @@ var mayImport = map[string][]string{
 
 var everywhere = []string{"internal/wait", "internal/stall", "internal/testkit/needs",
 	"internal/filelock", "internal/netfs", "internal/testkit/seeded", "internal/testkit/inconclusive", "internal/inode",
-	"internal/textfile", "internal/tempfile", "internal/jsontext", "internal/procstat", "internal/durable", "internal/fileversion"}
+	"internal/textfile", "internal/tempfile", "internal/jsontext", "internal/procstat", "internal/durable", "internal/fileversion",
+	"internal/dbfile"}
 
 type listed struct {
 	ImportPath string

@@ -22,10 +22,13 @@ const (
 // OutName stands for -o in the working directory of a task on copies. The hidden directories in -o begin with the same name.
 const OutName = ReservedPrefix + "out"
 
-// These begin the names of the directories in which Sheaf keeps files that may be only copies.
+// KeptDir has the user's files that Sheaf would otherwise have destroyed. With KeptPrefix, earlier releases take no items from it either.
+const KeptDir = KeptPrefix + "files"
+
+// These begin the names of the directories with files that may be only copies.
 const (
-	ReplacedPrefix = ReservedPrefix + "replaced-" // files that it would have replaced or removed
-	KeptPrefix     = ReservedPrefix + "kept-"     // the {out} of unfinished tasks
+	ReplacedPrefix = ReservedPrefix + "replaced-" // of releases up to 0.10.0
+	KeptPrefix     = ReservedPrefix + "kept-"     // of those too, and of KeptDir
 	failedPrefix   = ReservedPrefix + "failed-"   // the files of failed tasks, on request
 )
 
