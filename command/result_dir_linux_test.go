@@ -40,8 +40,9 @@ func TestCommandsKeepTheUsersFiles(t *testing.T) {
 	wantExit(t, exit.Usage, "would replace", "job", "results", "good", "-o", "own")
 	wantExit(t, exit.Usage, "would replace", "job", "results", "good", "-failed", "-o", "own")
 	writeFile(t, "r/results.csv", "annotated")
-	wantExit(t, exit.OK, "r/kept-1", "job", "results", "good", "-o", "r")
-	wantContent(t, "r/kept-1/results.csv", "annotated")
+	wantExit(t, exit.OK, "r/.sheaf-kept-files/", "job", "results", "good", "-o", "r")
+	kept, _ := filepath.Glob("r/.sheaf-kept-files/*/results.csv")
+	wantContent(t, strings.Join(kept, " "), "annotated")
 	wantExit(t, exit.RunFailed, "the earlier one of good is kept", "job", "run", "-retries", "0", "-collect", "-o", "r", "--", "false")
 	wantContent(t, "r/.sheaf-previous/outputs/files/a", "precious\n")
 	if _, err := os.Stat("r/results.csv"); err == nil {

@@ -20,7 +20,7 @@ func TestLosesNoFile(t *testing.T) {
 	losstest.Run(t, func(t *testing.T, dir string) losstest.Writer {
 		t.Chdir(dir)
 		h := &lossHost{t: t, dir: dir, base: t.TempDir()}
-		return losstest.Writer{Dir: dir, Deliver: h.deliver, Fail: h.fail, Interrupt: h.interrupt}
+		return losstest.Writer{Dir: dir, Deliver: h.deliver, Fail: h.fail, Interrupt: h.interrupt, CarriesModes: true}
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // preparation brings the mirror up to date for a command. It is executed again after a new login.
@@ -54,7 +54,7 @@ func (p *preparation) execute() (*host.Run, error) {
 		return nil, err
 	}
 	p.unsent = state.own.Unsent(state.State)
-	p.ui.Warn(move.Reminders(".")...)
+	p.ui.Warn(deliver.Reminders(".")...)
 	return nil, p.checkItems(state)
 }
 

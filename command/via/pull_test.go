@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -60,12 +61,12 @@ func TestHostileHost(t *testing.T) {
 
 	var got []string
 	check(t, fs.WalkDir(os.DirFS(machine), ".", func(name string, e fs.DirEntry, err error) error {
-		if err == nil && !e.IsDir() {
-			got = append(got, name)
+		if err == nil && !e.IsDir() && e.Name() != "WHY.txt" && e.Name() != ".gitignore" {
+			got = append(got, regexp.MustCompile(`kept-files/[^/]+`).ReplaceAllString(name, "kept-files/ID"))
 		}
 		return err
 	}))
-	want := strings.Fields("outside/kept work/.sheaf-conflicts/mine/x work/alias/kept work/good work/mine work/theirs")
+	want := strings.Fields("outside/kept work/.sheaf-kept-files/ID/mine/x work/alias/kept work/good work/mine work/theirs")
 	if !slices.Equal(got, want) || len(p.failures) < 4 {
 		t.Errorf("got %q with the failures %v, want %q", got, p.failures, want)
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -19,8 +18,8 @@ import (
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/statedir"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/ignore"
-	"github.com/sheaf-run/agent/userfiles/openfiles"
 )
 
 const (
@@ -89,11 +88,8 @@ type comparison struct {
 }
 
 func newComparison(own *mirror.Scan, there *host.Snapshot) comparison {
-	var writers openfiles.Writers
-	isOpen := func(p string) bool {
-		open, _ := writers.Check(filepath.Join(own.Root(), p))
-		return open
-	}
+	files := deliver.New(deliver.Host, own.Root())
+	isOpen := func(p string) bool { return files.CheckClosed(p) != nil }
 	state := mirror.State{Manifest: there.Manifest, Here: own.Listing, There: there.Listing, Removed: there.Removed,
 		Class: own.Class, IsOpen: isOpen, IsPrivate: own.IsPrivate}
 	for _, run := range there.Runs {

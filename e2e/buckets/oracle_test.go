@@ -189,8 +189,8 @@ func (h *history) noteReplaced(name string) {
 func (h *history) checkCopies() map[string]string {
 	copies, missing := map[string]string{}, maps.Clone(h.replaced)
 	for path, content := range h.Objects(h.t, "lake/out/") {
-		if dir, name, _ := strings.Cut(path, "/"); strings.HasPrefix(dir, ".sheaf-replaced-") {
-			if h.copied[content] != name {
+		if rest, isCopy := strings.CutPrefix(path, ".sheaf-kept-files/"); isCopy {
+			if _, name, _ := strings.Cut(rest, "/"); h.copied[content] != name {
 				h.t.Fatalf("got the copy %s with %q, want only copies of %q", path, content, h.copied)
 			}
 			copies[path] = content

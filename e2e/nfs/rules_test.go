@@ -61,7 +61,7 @@ func TestEditsElsewhere(t *testing.T) {
 			echo corrected | tee -a out/{f,g}; rm in/f; echo G >in/g`)
 		s.run(A, resume, "1 of 8 items done")
 		s.want("out/?", "A B c new d new e new f corrected G h i")
-		s.want("out/.sheaf-replaced-*/g", "g corrected")
+		s.want("out/.sheaf-kept-files/*/g", "g corrected")
 		s.run(A, "stat in/* out/* conf/in/* >/dev/null")
 		s.run(B, resume+"; echo H >in/h; echo newer >conf/in/c", "8 of 8 items done") // these edits change no directory
 		s.run(A, resume, "6 of 8 items done")
@@ -177,7 +177,7 @@ func TestLedger(t *testing.T) {
 		s.release()
 		a.wait()
 		b.wait()
-		s.run(A, fill+`agent run 'in/*' -o out -- 'echo new {} >{out}'; diff -r -x .gitignore in out/.sheaf-replaced-*`)
+		s.run(A, fill+`agent run 'in/*' -o out -- 'echo new {} >{out}'; diff -r -x .gitignore in out/.sheaf-kept-files/*`)
 	})
 }
 

@@ -77,7 +77,7 @@ var scenarios = []struct {
 		want: "a s\nb s\na a.out b.out s\na.out b b.out s\na\na.out\nb\nb.out\ns\n"},
 	{name: "replaced out", script: `echo 1 | tee a > b; r() { remote a b -o out "$@" -- cp {} {out}; cat out/[ab] | xargs; }
 		r; echo 2 | tee a > b; echo mine >> out/a; r; echo mine >> out/b; r -with out
-		for f in a b; do find out/.sheaf-replaced-* -name $f | xargs cat; done | xargs`, want: "1 1\n2 2\n2 2\n1 mine 2 mine\n"},
+		for f in a b; do find out/.sheaf-kept-files/* -name $f | xargs cat; done | xargs`, want: "1 1\n2 2\n2 2\n1 mine 2 mine\n"},
 	{name: "repeated out", script: `echo 1 > a; for i in 1 2; do remote a -o out -- cp {} {out}; echo $?; done`, want: "0\n0\n"},
 	{name: "renamed result", script: `echo out/ > .gitignore; touch a; echo 'cat out/new/a out/old/a' > s
 		r() { missed "$@" -- sh s; }

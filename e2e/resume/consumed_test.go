@@ -9,7 +9,7 @@ import (
 func TestConsumedItems(t *testing.T) {
 	const (
 		move     = `agent run 'c/*' -o lib -- mv {} {out}; `
-		kept     = `cat lib/a lib/.sheaf-replaced-*/a`
+		kept     = `cat lib/a lib/.sheaf-kept-files/*/a`
 		numbered = `agent run 'c/*' -resume -- mv {} img{#}; `
 		batch    = `agent run 'c/*' -n 2 -resume -- 'cat {}; rm {}' >/dev/null; `
 		group    = `agent run 'c/*' -group-by '(c)/' -resume -- 'cat {} >>all && rm {}'; `
@@ -24,7 +24,7 @@ func TestConsumedItems(t *testing.T) {
 		"same content":      {line: move + "echo 1 >c/a; " + move + "ls -A lib", stdout: "a\nb\n", absent: "warning"},
 		"emptied":           {line: emptying + "echo 3 >c/a; " + emptying + kept, stdout: "3\n1\n", want: "kept in"},
 		"emptied, new code": {line: emptying + "V=2; " + emptying + "cat lib/*", stdout: "1\n2\n", want: "cannot repeat 2 items"},
-		"emptied, failed": {line: `exits 3 agent run c/a -o lib -- 'cat {} >{out}; : >{}; false'; cat lib/.sheaf-kept-*/0/a`,
+		"emptied, failed": {line: `exits 3 agent run c/a -o lib -- 'cat {} >{out}; : >{}; false'; cat lib/.sheaf-kept-files/*/0/a`,
 			stdout: "1\n"},
 		"full stdout": {line: `r() { agent run 'c/*' -resume -- cat; }; r >/dev/null; exits 1 r >/dev/full`,
 			want: "write to standard output"},

@@ -26,7 +26,7 @@ func TestDoneItems(t *testing.T) {
 			`exits 2 once -sweep a=1 -sweep b=x -sweep c=z -- echo`, stdout: "2x\n", want: "other columns"},
 		"output not in place": {line: once + `exits 3 once 'c/*' -o o -- 'mkdir -p o/b/x; echo >{out}'; cat L`, stdout: "c/a\n"},
 		"output of a listed item": {line: once + `for v in 1/z 2/z; do once -o o -- 'echo {} >{out//}/{/}' <<<$v; done; ` +
-			"cat o/z o/.sheaf-replaced-*/z", stdout: "2/z\n1/z\n"},
+			"cat o/z o/.sheaf-kept-files/*/z", stdout: "2/z\n1/z\n"},
 
 		"new column": {line: pay + `pay 'id,to 1,ann 2,ann'; pay 'to,note,id bob,,3 ann,x,2 ann,,1'; grep -c succeeded o/results.csv`,
 			stdout: "ann\nann\nbob\n3\n"},

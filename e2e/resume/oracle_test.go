@@ -254,7 +254,9 @@ func (o *oracle) compareResults(stdout string) {
 	want := fresh.tree()
 	for _, tree := range []map[string]string{got, want} {
 		// After kill -9, nobody knows that no task has deleted the item of an output, so that is kept.
-		maps.DeleteFunc(tree, func(name, _ string) bool { return !isOutput(name) || strings.HasPrefix(name, "out/.sheaf-kept-") })
+		maps.DeleteFunc(tree, func(name, _ string) bool {
+			return !isOutput(name) || strings.HasPrefix(name, "out/.sheaf-kept-files/unfinished")
+		})
 	}
 	if !maps.Equal(got, want) {
 		o.t.Fatalf("got the outputs\n%q\nwant\n%q", got, want)

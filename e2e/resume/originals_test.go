@@ -14,7 +14,7 @@ func TestOriginals(t *testing.T) {
 	)
 	runScripts(t, map[string]script{
 		"pinned, with a file to touch": {line: editDir + "exits 3 r -rerun; cat c/a", stdout: "x1\n", want: `have edited files: "c/a"`},
-		"copied once": {line: editDir + "for n in d e; do echo >c/$n; r; done; cat c/a .sheaf-replaced-*/c/a",
+		"copied once": {line: editDir + "for n in d e; do echo >c/$n; r; done; cat c/a .sheaf-kept-files/*/c/a",
 			stdout: "xxx1\nx1\n"},
 		"no copy in a dry run": {line: editDir + "echo >c/d; r -dry-run >/dev/null; ls -A",
 			stdout: "c\n", want: "would first copy"},
@@ -28,20 +28,20 @@ func TestOriginals(t *testing.T) {
 		"lost stdout": {line: `r() { agent run c/a -resume -- 'sed -i s/^/x/ {}; echo did'; }; r; ` +
 			"rm ~/.local/state/sheaf/runs/*/stdout-*; r; cat c/a", stdout: "did\nx1\n", want: "not repeating"},
 		"row returns": {line: editRow + "sed -i /b/d t.csv; r -prune; echo c/b >>t.csv; r; cat c/b", stdout: "x2\n"},
-		"row gets another number": {line: editRow + "echo 0 >c/0; sed -i '1a c/0' t.csv; exits 3 r; cat c/? o/1 o/.sheaf-replaced-*/1",
+		"row gets another number": {line: editRow + "echo 0 >c/0; sed -i '1a c/0' t.csv; exits 3 r; cat c/? o/1 o/.sheaf-kept-files/*/1",
 			stdout: "x0\nx1\nx2\nc/0\nc/a\n"},
 		"member of a batch returns": {line: `r() { agent run 'c/*' -n 2 -resume -o o -- mv {} {out}; }; r; echo 3 >c/a; r; ` +
-			"cat o/a o/.sheaf-replaced-*/a", stdout: "3\n1\n"},
+			"cat o/a o/.sheaf-kept-files/*/a", stdout: "3\n1\n"},
 		"killed after packing": {line: `exits 137 agent run c/ -o o -- 'cat {}/* >{out}; rm {}/*; kill -9 $PPID'; ` +
-			"agent run c/ -o o -- 'true >{out}'; cat o/.sheaf-kept-*/{0/c,.gitignore}", stdout: "1\n2\n*\n"},
+			"agent run c/ -o o -- 'true >{out}'; cat o/.sheaf-kept-files/*/{0/c,.gitignore}", stdout: "1\n2\n*\n"},
 		"another command with a deeper -o": {line: `agent run c/ -o o -- 'mv {}/* {out}/'; echo 3 >a; ` +
-			"agent run a -o o/c -- cp {} {out}; cat o/c/.sheaf-replaced-*/a", stdout: "1\n"},
-		"edited with the same size and time": {line: copying + "cp -p o/a t; echo 9 >o/a; touch -r t o/a; r; cat o/a o/.sheaf-replaced-*/a",
+			"agent run a -o o/c -- cp {} {out}; cat o/c/.sheaf-kept-files/*/a", stdout: "1\n"},
+		"edited with the same size and time": {line: copying + "cp -p o/a t; echo 9 >o/a; touch -r t o/a; r; cat o/a o/.sheaf-kept-files/*/a",
 			stdout: "1\n9\n"},
-		"edited, and another command":  {line: copying + "echo 9 >o/a; more=';'; r; cat o/.sheaf-replaced-*/a", stdout: "9\n"},
+		"edited, and another command":  {line: copying + "echo 9 >o/a; more=';'; r; cat o/.sheaf-kept-files/*/a", stdout: "9\n"},
 		"touched is not edited":        {line: copying + "touch o/a; echo 3 >c/a; r; ls -A o", stdout: "a\nb\n"},
 		"commands take turns":          {line: copying + "more='; echo >>{out}' r; r; ls -A o", stdout: "a\nb\n"},
-		"the same edit is saved once":  {line: copying + "for i in 1 2; do echo 9 >o/a; r; done; cat o/.sheaf-replaced-*/a", stdout: "9\n"},
+		"the same edit is saved once":  {line: copying + "for i in 1 2; do echo 9 >o/a; r; done; cat o/.sheaf-kept-files/*/a", stdout: "9\n"},
 		"lists skip what is set aside": {line: copying + "echo 9 >o/a; r; find o -name a | agent run -- cat {}", stdout: "1\n"},
 		"pipelines skip it": {line: copying + `echo 9 >o/a; r; printf 'job "j" {\n input "in" { source = "o" }\n` +
 			`split { glob = "**/a" }\n shell = "cat ${item.path}"\n}\n' >p.hcl; agent run p.hcl`, stdout: "1\n"},
@@ -91,40 +91,40 @@ func TestOriginalsInOtherShapes(t *testing.T) {
 	const edit, cut = "sed -i --follow-symlinks s/^/x/ ", "cp {} {out}; echo head >{}"
 	runScripts(t, map[string]script{
 		"a name returns after a kill": {line: define("c/a -o o", "cat {} >{out}; rm {}; [ -e ok ] || kill -9 $PPID") +
-			"exits 137 r; touch ok; echo 33 >c/a; r; cat o/a o/.sheaf-kept-*/0/a", stdout: "33\n1\n"},
+			"exits 137 r; touch ok; echo 33 >c/a; r; cat o/a o/.sheaf-kept-files/*/0/a", stdout: "33\n1\n"},
 		"a file arrives during the run": {line: "mkdir d; exits 3 agent run c/ d/ -j 1 -o o -- " +
-			"'if [ {/} = c ]; then sleep 0.02; echo 3 >d/x; else mv d/x {out}; false; fi'; cat o/.sheaf-kept-*/1/d", stdout: "3\n"},
-		"cut from the item": {line: task("'c/*' -o o", cut) + "echo 3 >c/a; rm c/b; r -prune; cat o/* o/.sheaf-replaced-*/a",
+			"'if [ {/} = c ]; then sleep 0.02; echo 3 >d/x; else mv d/x {out}; false; fi'; cat o/.sheaf-kept-files/*/1/d", stdout: "3\n"},
+		"cut from the item": {line: task("'c/*' -o o", cut) + "echo 3 >c/a; rm c/b; r -prune; cat o/* o/.sheaf-kept-files/*/a",
 			stdout: "3\n2\n1\n"},
 		"cut from a directory with a source": {line: task("c/ -o o", "cat {}/b >/dev/null; cp {}/a {out}; echo >{}/a") +
-			"echo 3 >c/a; r; cat o/.sheaf-replaced-*/c", stdout: "1\n"},
+			"echo 3 >c/a; r; cat o/.sheaf-kept-files/*/c", stdout: "1\n"},
 		"another row's removal leaves the retries": {line: task("-sweep d=c -sweep n=a,b -o o -retries 1",
 			"cp {d}/{n} {out}; { [ {n} = a ] || ! mkdir once; } && rm {d}/{n}") + "cat o/d*", stdout: "1\n2\n"},
 		"an earlier output links to the item": {line: task("c/ -o o", "ln -sr {} {out}") + task("c/ -o o -prune", "echo 3 >{out}/a") +
 			"cat c/a o/c/a", stdout: "1\n3\n", absent: "warning"},
 		"an unknown link leads to the item": {line: "mkdir o; ln -s ../c o; " + task("c/ -o o", "echo 3 >{out}/a") +
-			"cat o/.sheaf-replaced-*/c/a", stdout: "1\n"},
+			"cat o/.sheaf-kept-files/*/c/a", stdout: "1\n"},
 		"a link to a deleted item is pruned": {line: task("'c/*' -o o", "ln -sr {} {out}") + "rm c/a; r -prune; ls o", stdout: "b\n"},
 		"a journal is no original": {line: "echo | tee db >db-wal; " + task("'c/*' -o o", "cat db* >{out}; rm -f db-wal") +
 			"rm c/a; r -prune; ls -A o", stdout: "b\n"},
-		"cut, and failed": {line: define("c/a -o o", cut+"; false") + "exits 3 r; cat o/.sheaf-kept-*/0/a", stdout: "1\n"},
+		"cut, and failed": {line: define("c/a -o o", cut+"; false") + "exits 3 r; cat o/.sheaf-kept-files/*/0/a", stdout: "1\n"},
 		"rows share a directory": {line: `exits 3 agent run -sweep d=c -sweep n=a,b -o o -- 'cd {d}; cat {n} >{out}; rm {n}; false'; ` +
-			"cat o/.sheaf-kept-*/*/*", stdout: "1\n2\n"},
+			"cat o/.sheaf-kept-files/*/*/*", stdout: "1\n2\n"},
 		"a row names a directory": {line: task("-sweep d=c", "cat {d}/* >all; rm -f {d}/*") + "r -rerun; cat all; echo 3 >c/a; r; cat all",
 			stdout: "1\n2\n3\n"},
 		"two rows edit one file": {line: task("-sweep f=c/a -sweep n=y,z", "sed -i s/^/{n}/ {f}") + "r; r; cat c/a", stdout: "zy1\n"},
-		"renamed and edited": {line: task("c/", "mv c/a c/a.j || true; "+edit+"{}/*.j") + "echo >c/d; r; cat .sheaf-replaced-*/c/a.j",
+		"renamed and edited": {line: task("c/", "mv c/a c/a.j || true; "+edit+"{}/*.j") + "echo >c/d; r; cat .sheaf-kept-files/*/c/a.j",
 			stdout: "x1\n"},
 		"unpacked and packed": {line: "gzip c/*; " + task("c/", "gunzip {}/*; "+edit+"c/?; gzip c/?") + "exits 3 r -rerun; zcat c/a",
 			stdout: "x1\n"},
 		"through a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", edit+"{}/*") + "exits 3 r -rerun; cat c/a; echo >d/n; r; " +
-			"cat .sheaf-replaced-*/c/a", stdout: "x1\nx1\n"},
+			"cat .sheaf-kept-files/*/c/a", stdout: "x1\nx1\n"},
 		"in the place of a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", "sed -i s/^/x/ {}/*") + "exits 3 r -rerun; cat d/a",
 			stdout: "x1\n"},
 		"the working directory": {line: task(".", edit+"{}/c/a") + "exits 3 r -rerun; cat c/a", stdout: "x1\n"},
 		"looked at":             {line: task("c/", edit+"{}/a") + "touch c/.DS_Store; r; r; cat c/a", stdout: "x1\n"},
 		"the copy has moved back": {line: task("c/", edit+"{}/a") +
-			"echo >c/d; r; mv .sheaf-replaced-*/c/a c; r; cat .sheaf-replaced-*/c/a", stdout: "x1\n"},
+			"echo >c/d; r; mv .sheaf-kept-files/*/c/a c; r; cat .sheaf-kept-files/*/c/a", stdout: "x1\n"},
 	})
 }
 

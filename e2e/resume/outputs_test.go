@@ -6,7 +6,7 @@ import "testing"
 func TestEarlierFilesInOut(t *testing.T) {
 	const (
 		copying = `agent run 'c/*' -o o -- cp {} {out}; `
-		kept    = `cat o/.sheaf-replaced-*/a`
+		kept    = `cat o/.sheaf-kept-files/*/a`
 	)
 	guarded := func(test string) string {
 		return `mkdir o; echo mine >o/a; agent run c/a -o o -- '` + test + ` || cp {} {out}'; `
@@ -33,7 +33,7 @@ func TestEarlierFilesInOut(t *testing.T) {
 		"test -f":        {line: guarded(`mkdir -p {out//}; test -f "{out}"`) + kept, stdout: "mine\n"},
 		"test -s":        {line: guarded(`[[ -s {} && -s {out}.x ]]`) + kept, stdout: "mine\n"},
 		"test -nt":       {line: guarded(`[ {out} -nt {} ]`) + kept, stdout: "mine\n"},
-		"test of result": {line: guarded(`cp {} {out}; [ -s {out} ]`) + "cat o/a o/.sheaf-replaced-*/a", stdout: "1\nmine\n"},
+		"test of result": {line: guarded(`cp {} {out}; [ -s {out} ]`) + "cat o/a o/.sheaf-kept-files/*/a", stdout: "1\nmine\n"},
 
 		"fewer batches": {line: `mv c/a c/1; mv c/b c/2; for n in 1 2; do agent run 'c/*' -n $n -resume -o o -- 'cat {} >{out}.txt'; done`,
 			want: `"o/2.txt" is left from a run with more batches`},
@@ -53,7 +53,7 @@ func TestChangedLists(t *testing.T) {
 	runScripts(t, map[string]script{
 		"parts": {line: copying + `r c/a; r c/b -resume; r c/* -resume`, stdout: "1\n2\n1\n2\n", calls: "a b",
 			want: "2 of 2 items done"},
-		"table before a typo": {line: "r() { agent run -sweep n=1 -o o -- $1; }; r echo; exits 3 r false; tail -1 o/kept-1/*",
+		"table before a typo": {line: "r() { agent run -sweep n=1 -o o -- $1; }; r echo; exits 3 r false; tail -1 o/.sheaf-kept-files/*/results.csv",
 			stdout: "1\n1,succeeded,0,1\n"},
 		"a line's number was taken": {line: "for v in x y x; do " +
 			"echo $v | agent run -resume -accept -o o -- 'echo {} >{out}'; done; cat o/1",

@@ -172,8 +172,16 @@ func (p *project) tree() map[string]string {
 	files := map[string]string{}
 	p.check(fs.WalkDir(os.DirFS(p.dir), ".", func(name string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() && strings.HasPrefix(e.Name(), ".sheaf") {
-			if !strings.HasPrefix(e.Name(), ".sheaf-replaced-edited-") {
+			if e.Name() != ".sheaf-kept-files" {
 				files[name] = "staging"
+			}
+			lists, _ := filepath.Glob(p.path(name) + "/*/WHY.txt")
+			for _, list := range lists {
+				for line := range strings.Lines(harness.ReadFile(p.t, list)) {
+					if why, _, _ := strings.Cut(line, " "); why != "edited" {
+						files[name+"/"+why] = "kept"
+					}
+				}
 			}
 			return fs.SkipDir
 		} else if err == nil && !e.IsDir() && e.Type() != fs.ModeNamedPipe {

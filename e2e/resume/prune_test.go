@@ -13,8 +13,8 @@ func TestPrune(t *testing.T) {
 		twice  = "p 'cat {} {} >{out}'; "
 		backup = "p 'cp {} {out}'; "
 		edited = "p 'tac {} {} >{out}'; "
-		found  = "find . -name b -printf '%h\n' | cut -d- -f-3"
-		aside  = "./.sheaf-replaced-pruned\n"
+		found  = "find . -name b -printf '%h\n' | sed 's,files/[^/]*,files,'"
+		aside  = "./.sheaf-kept-files/o\n"
 		deep   = `r() { agent run 'c/*/?' -resume -prune -o o -- cp {} {out}; }; mkdir c/x ~/disk; mv c/a c/x; `
 	)
 	runScripts(t, map[string]script{
@@ -26,7 +26,7 @@ func TestPrune(t *testing.T) {
 		"a backup of a consumed item": {line: define + twice + "p 'wc -l <{} >{out}.n; rm {}'; " + copyAway + "echo 3 >c/c; " + edited +
 			"cat o/b o/b.n", stdout: "2\n2\n1\n"},
 		"only copies stay in -o": {line: define + "p 'mv {} {out}'; " + copyAway + "echo 3 >c/a; p 'mv {} {out}'; echo 4 >c/c; " + edited +
-			"ls -A; cat o/[ab] o/.sheaf-replaced-*/a", stdout: "c\no\n3\n2\n1\n"},
+			"ls -A; cat o/[ab] o/.sheaf-kept-files/*/a", stdout: "c\no\n3\n2\n1\n"},
 		"another glob": {line: define + "echo 3 >c/zz; agent run 'c/z*' -resume -portable -o o -- cp {} {out}; rm c/zz; " + twice +
 			copyAway + twice + "cat o/zz", stdout: "3\n"},
 		"a narrower glob": {line: define + "agent run 'c/[b]' -resume -portable -o o -- cp {} {out}; rm c/b; " + twice + found,

@@ -80,21 +80,21 @@ func TestVersionsOfOutputs(t *testing.T) {
 	define := func(command string) string {
 		return patch + `p() { agent run 'c/?' -resume -prune -o o "$@" -- '` + command + `'; }; `
 	}
-	const found = "find . -name b -printf '%h\n' | cut -d- -f-3 | LC_ALL=C sort"
+	const found = "find . -name b -printf '%h\n' | sed 's,files/[^/]*,files,' | LC_ALL=C sort"
 	twice, large := define("cat {} {} >{out}"), define("truncate -s 17M {out}")
 	runScripts(t, map[string]script{
 		"a touched output":      {line: twice + "p; touch o/b; rm c/b; p; " + found},
-		"an item moved by hand": {line: define("cp {} {out}") + "p; mv c/b o; p; " + found, stdout: "./.sheaf-replaced-pruned\n"},
+		"an item moved by hand": {line: define("cp {} {out}") + "p; mv c/b o; p; " + found, stdout: "./.sheaf-kept-files/o\n"},
 		"an item moved by hand, whose name is in use": {line: `mkdir -p d/1; mv c/? d/1; r() { agent run 'd/*/' -resume -o o -- ` +
 			`'find {} -size +0 -type f -exec cp {\} {out}/ ";"'; }; r; mv d/1/b o/1; : >d/1/b; r; ` + found,
-			stdout: "./.sheaf-replaced-pruned\n./d/1\n"},
+			stdout: "./.sheaf-kept-files/o/1\n./d/1\n"},
 		"an edit of 17 MiB before a repeat, -by-time": {line: large + "p -by-time; patch o/b 9; echo 77 >c/b; p -by-time; " +
-			"head -c 10 o/.sheaf-replaced-*/b | tail -c 1", stdout: "X"},
+			"head -c 10 o/.sheaf-kept-files/*/b | tail -c 1", stdout: "X"},
 		"an edit that keeps the time": {line: twice + "p; patch o/b 0; rm c/b; p; " + found, stdout: "./o\n"},
 		"the same, -by-time":          {line: twice + "p -by-time; patch o/b 0; rm c/b; p -by-time; " + found, stdout: "./o\n"},
 		"the same, 17 MiB":            {line: large + "p; patch o/b 9; rm c/b; p; " + found, stdout: "./o\n"},
 		"the same, 17 MiB and -by-time": {line: large + "p -by-time; patch o/b 9; rm c/b; p -by-time; " + found,
-			stdout: "./.sheaf-replaced-pruned\n"},
+			stdout: "./.sheaf-kept-files/o\n"},
 	})
 }
 

@@ -41,7 +41,7 @@ var viaScenarios = []scenario{
 		via data/a -- 'cat {} > logs/x'; there 'ls -Ap data | xargs'; cat logs/x; there 'ls -A | grep -c "npmrc\|local.conf"'
 		via -- sh rate.sh; echo $?; said 'looked for "local.conf"'; via -with local.conf -- sh rate.sh
 		echo 6 > local.conf; via -- sh rate.sh
-		via 1.in -o out -- 'cp {} {out}; cp {} {out}.env'; cat out/1.in out/1.in.env out/.sheaf-replaced-*/1.in | xargs
+		via 1.in -o out -- 'cp {} {out}; cp {} {out}.env'; cat out/1.in out/1.in.env out/.sheaf-kept-files/*/1.in | xargs
 		RATE=1 via -- 'echo $RATE'; echo $?; TZ=JST-9 via -- date +%Z; via -- ls data`,
 		"a\n5\n0\n1\n3\n1\n5\n6\n1 1 5\n2\nJST\na\nb\n"},
 	{"a placeholder names only the files of its values", []string{""}, `printf '%s\n' in/ notes.txt x.env > .gitignore; mkdir in
@@ -82,9 +82,9 @@ var viaScenarios = []scenario{
 		task="$gate"'; for i in 1 2 4; do echo host > $i.in; done; rm 3.in; mkdir both; touch both/x'
 		agent run -via h1 -env S -- "$task" 2> ~/err & started; echo mine > 1.in; rm 2.in; echo mine > 3.in; echo host > 4.in
 		echo mine > both
-		touch $S/go; wait $!; echo $?; said 'both here and on h1: "1.in", "both", "both/x"$'; cat *.in .sheaf-conflicts/1.in | xargs
+		touch $S/go; wait $!; echo $?; said 'both here and on h1: "1.in", "both", "both/x"$'; cat *.in .sheaf-kept-files/*/1.in | xargs
 		via -- 'cat *.in both | xargs'; there 'echo again > 1.in'; echo me > 1.in; via -- cat 1.in; echo $?
-		cat .sheaf-conflicts/{,2/}1.in`,
+		cat .sheaf-kept-files/*/1.in | sort -r`,
 		"1\n1\nmine host mine host host\nmine host mine host mine\nme\n1\nhost\nagain\n"},
 	{"removed by the run, and purged", []string{""}, `via '*.in' -- gzip; ls *.in* | xargs; via -- 'ls *.in*' | xargs
 		echo new > 1.in; there 'rm train 2.in.gz'; via -- 'ls *.in* train' | xargs
@@ -99,12 +99,12 @@ var viaScenarios = []scenario{
 		"1\n.sheafignore 1.in 2.in 3.in train\n2\n1.in 2.in 3.in\n1.in 2.in 3.in\n2.in\n3.in\n"},
 	{"only evidence removes files", []string{""}, `via '*.in' -o out -- cp {} {out}
 		via -resume -env S 1.in -- "rm out/1.in; $gate; : {}" & started; there 'rm out/2.in train'; touch $S/go; wait $!
-		cat .sheaf-replaced-*/out/*; via -- 'ls train out/*; rm 3.in out/3.in' | xargs; cat .sheaf-replaced-*/out/3.in
+		cat .sheaf-kept-files/*/out/*; via -- 'ls train out/*; rm 3.in out/3.in' | xargs; cat .sheaf-kept-files/*/out/3.in
 		via -- 'ls -A | xargs'; said 'not sending "3.in"'
 		echo out | iconv -t UTF-16 > .sheafignore; rm out/2.in; via -with out -- cat out/2.in`,
 		"1\nout/2.in out/3.in train\n3\n1.in 2.in out train\n1\n2\n"},
 	{"only copies, links and databases", []string{""}, `for n in 4 55; do echo $n > scan; via scan -o out -- mv {} {out}; done
-		cat out/.sheaf-replaced-*/scan; rm -r out/.sheaf-replaced-*; via -- ls -A out
+		cat out/.sheaf-kept-files/*/scan; rm -r out/.sheaf-kept-files/*; via -- ls -A out
 		mkdir ../far; touch ../far/x.dat; ln -s ../far link; via '*/*.dat' -- echo; echo $?; said 'targets: "link"'
 		echo mine | tee db > db-wal; via -- 'echo host > db; rm db-wal' 3>> db-wal; echo $?; via -- cat db db-wal
 		via -- 'echo host > db; rm db-wal'; cat db*`, "4\nscan\n2\n1\n1\nmine\nmine\nhost\n"},
@@ -114,8 +114,8 @@ var viaScenarios = []scenario{
 		said 'exited with code 0'; echo x | tee .DS_Store > .1.in.swp; touch log; via "${task[@]}" | cat; wc -l < $S/ran`,
 		"1\nnew\n2\n1\n1\n2\n"},
 	{"the host knows less than this machine", []string{""}, `agent run 1.in -o out -- mv {} {out}; echo new > 1.in
-		copy=(-resume -prune '*.in' -o out -- cp {} {out}); via "${copy[@]}"; cat out/.sheaf-replaced-*/1.in
-		via -- 'rm 2.in; echo 5 > "#1#"'; via "${copy[@]}"; cat .sheaf-replaced-*/out/2.in '#1#'
+		copy=(-resume -prune '*.in' -o out -- cp {} {out}); via "${copy[@]}"; cat out/.sheaf-kept-files/*/1.in
+		via -- 'rm 2.in; echo 5 > "#1#"'; via "${copy[@]}"; cat .sheaf-kept-files/*/out/2.in '#1#'
 		there 'rm -r $PWD'; via -- 'ls *.in' | xargs`, "1\n2\n5\n1.in 3.in\n"},
 	{"a journal is not sent under a run", []string{""}, `echo mine > db; via -detach -env S -- "echo the host > db; $gate" > /dev/null
 		started; echo mine > db-wal; via -- true; echo $?; for e in skip send; do via -edits $e -- 'cat db*'; done

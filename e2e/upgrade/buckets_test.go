@@ -73,7 +73,7 @@ var bucketScenarios = map[string]func(*bucketTest){
 		b.checkSteps(command, step{line: "run", calls: "a"})
 		want := map[string]string{"a": "a1\n", "b": "b1\n"}
 		for name := range b.service.Objects(b.t, "lake/out/") {
-			if strings.HasPrefix(name, ".sheaf-replaced-") {
+			if strings.HasPrefix(name, ".sheaf-kept-files/") {
 				want[name] = "b9\n"
 			}
 		}

@@ -208,8 +208,7 @@ func testRescuedFiles(t *testing.T, from *release) {
 		r := p.run(fmt.Sprintf("V=old; test -d %s; grep -rqx %s %[1]s; echo %[1]s", d.glob, d.line))
 		dirs = append(dirs, strings.TrimSpace(r.Stdout))
 	}
-	// A later conflict may add .sheaf-conflicts/2.
-	describe := "find " + strings.Join(dirs, " ") + ` -path .sheaf-conflicts/2 -prune -o -printf '%p %M\n' -type f -exec cksum {} + | sort`
+	describe := "find " + strings.Join(dirs, " ") + ` -printf '%p %M\n' -type f -exec cksum {} + | sort`
 	before := p.run(describe).Stdout
 
 	p.upgrade()

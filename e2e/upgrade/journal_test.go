@@ -241,7 +241,7 @@ func (j *journalTest) checkOutputs() {
 	got := j.readFiles("out")
 	maps.DeleteFunc(got, func(path, content string) bool {
 		name := filepath.Base(path)
-		return j.onlyCopies != nil && strings.HasPrefix(path, "out/.sheaf-replaced-") &&
+		return j.onlyCopies != nil && strings.HasPrefix(path, "out/.sheaf-kept-files/") &&
 			(name == ".gitignore" || j.onlyCopies["out/"+name] == content)
 	})
 	if table, ok := got["out/results.csv"]; ok {

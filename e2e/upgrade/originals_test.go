@@ -39,7 +39,7 @@ func TestTouchedEditsAreSaved(t *testing.T) {
 		p.checkSteps(command, step{line: "run", calls: "a b"})
 		p.upgrade()
 		p.checkSteps(command,
-			step{line: "touch in/a; run -redo in/a; cat in/* .sheaf-replaced-*/in/a", calls: "a", stdout: "xxa xb xa"},
-			step{line: "touch in/b; run -redo in/b; cat in/* .sheaf-replaced-*/in/b", calls: "b", stdout: "xxa xxb xb"})
+			step{line: "touch in/a; run -redo in/a; cat in/* .sheaf-kept-files/*/in/a", calls: "a", stdout: "xxa xb xa"},
+			step{line: "touch in/b; run -redo in/b; cat in/* .sheaf-kept-files/*/in/b", calls: "b", stdout: "xxa xxb xb"})
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/ledger"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/deps"
-	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // maxSavedBytes bounds the copies for one item, so that they fill no disk unasked.
@@ -133,7 +133,7 @@ func (l editLedger) findUnsaved(root string, isRedone bool, found *unsavedEdits)
 // editSaver copies edited originals aside before their tasks run again.
 type editSaver struct {
 	*originals
-	copies      *move.Aside
+	copies      *deliver.Dir
 	saved       map[string]bool // by each root that was visited: many rows may name one directory
 	count       int
 	unsaved     examples
@@ -149,7 +149,7 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 		return nil
 	}
 	defer o.flush()
-	s := editSaver{originals: o, copies: move.NewAside(".", move.Originals), saved: map[string]bool{}}
+	s := editSaver{originals: o, copies: deliver.New(deliver.Host, "."), saved: map[string]bool{}}
 	for unit := range plan.Units {
 		first, end := plan.Range(unit)
 		if states[first] != Pending || s.saveUnit(first, end) {
@@ -161,9 +161,6 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 		}
 	}
 	warnings = s.copies.Report()
-	if o.run.paths.Out != "." { // the end of the run has those of -o
-		warnings = append(warnings, move.Reminders(".")...)
-	}
 	warnings = s.unprotected.appendTo(warnings, "tasks run again on %s that they have already edited, and that cannot be copied aside\n"+
 		"if you did not mean that, restore them from a backup", "file")
 	if s.firstErr != nil {
@@ -236,7 +233,7 @@ func (s *editSaver) copyAll(files fileList) error {
 		if s.edits.Get(path)&savedBit != 0 { // two roots have led to it
 			continue
 		}
-		if err := s.copies.Copy(path, strings.TrimPrefix(path[len(filepath.VolumeName(path)):], "/")); err != nil {
+		if err := s.copies.Copy(path, deliver.Original); err != nil {
 			return err
 		}
 		s.edits.noteSaved(path)

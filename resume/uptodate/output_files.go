@@ -1,8 +1,6 @@
 package uptodate
 
 import (
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,14 +9,15 @@ import (
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/deps"
 	"github.com/sheaf-run/agent/userfiles/removals"
 )
 
 // outputFiles is the outputStore of a directory.
 type outputFiles struct {
-	paths    *runpath.Paths
-	removals *removals.Log
+	paths *runpath.Paths
+	opts  *Options
 }
 
 func (p outputFiles) label(name string) string { return p.paths.OutputPath(name) }
@@ -68,19 +67,34 @@ func (p outputFiles) isFromRuns(name string, runs []journal.Period) bool {
 
 // remove also removes the directories below -o that are empty then.
 func (p outputFiles) remove(names []string) (kept []string, _ error) {
-	for _, name := range names {
-		path := p.paths.OutputPath(name)
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			kept = append(kept, name)
-			continue
-		}
-		p.removals.Add(removals.Pruned, p.paths.OutputPath(name))
+	removed, kept := p.removeFiles(names, "")
+	for _, name := range removed {
+		p.opts.Removals.Add(removals.Pruned, p.paths.OutputPath(name))
 		for dir := filepath.Dir(name); dir != "."; dir = filepath.Dir(dir) {
 			if isLink(p.paths.OutputPath(dir)) || os.Remove(p.paths.OutputPath(dir)) != nil {
 				break
 			}
-			p.removals.Add(removals.Pruned, p.paths.OutputPath(dir))
+			p.opts.Removals.Add(removals.Pruned, p.paths.OutputPath(dir))
 		}
 	}
 	return kept, nil
+}
+
+// removeFiles removes outputs from a directory. What has to be kept goes to the working directory, since later steps read -o.
+func (p outputFiles) removeFiles(names []string, keep deliver.Reason) (removed, left []string) {
+	dir := deliver.New(deliver.Host, ".")
+	for group := range deliver.Groups(names, p.paths.OutputPath) {
+		changes := make([]deliver.Change, len(group))
+		for i, name := range group {
+			changes[i] = deliver.Change{Name: p.paths.OutputPath(name), Keep: keep}
+			changes[i].Seen, _ = os.Lstat(changes[i].Name) // it may be gone
+		}
+		if dir.Apply(changes...) == nil {
+			removed = append(removed, group...)
+		} else {
+			left = append(left, group...)
+		}
+	}
+	p.opts.warnAll(dir.Report())
+	return removed, left
 }

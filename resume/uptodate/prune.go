@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/deps"
-	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // maxExistenceChecks is how many objects are checked concurrently.
@@ -80,19 +80,21 @@ func (p *pruner) mayBeMovedItem(s *journal.TaskRecord, path string) bool {
 	return p.vanished.HadBytesOf(path) || p.run.plan.Files && (len(s.Members) == 0 || s.AnyMember(isUnknown))
 }
 
-// setDoubtfulAside moves them to the working directory, since later steps read -o. It deselects and returns those that it cannot move.
+// setDoubtfulAside deselects and returns those that it cannot move.
 func (p *pruner) setDoubtfulAside() (kept []string) {
-	dir := move.NewAside(".", move.Pruned)
-	p.names = slices.DeleteFunc(p.names, func(name string) bool {
-		stays := p.doubtful[name] && (p.run.opts.Bucket != nil || dir.Move(p.run.out.label(name), name) != nil)
-		if stays {
-			kept = append(kept, name)
-		} else if p.doubtful[name] {
+	kept = slices.DeleteFunc(slices.Clone(p.names), func(name string) bool { return !p.doubtful[name] })
+	if files, isDir := p.run.out.(outputFiles); isDir {
+		var moved []string
+		moved, kept = files.removeFiles(kept, deliver.Pruned)
+		for _, name := range moved {
 			p.run.opts.OnlyCopies.Remove(name)
 		}
-		return stays
-	})
-	p.run.opts.warnAll(dir.Report())
+	}
+	stays := map[string]bool{}
+	for _, name := range kept {
+		stays[name] = true
+	}
+	p.names = slices.DeleteFunc(p.names, func(name string) bool { return stays[name] })
 	return kept
 }
 

@@ -41,7 +41,7 @@ func (e *Earlier) newRun(plan Plan) *run {
 		}
 		e.words = findWords(e.opts.Command, plan.WorkDir, e.paths, e.isOwnOutput)
 	}
-	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths, e.opts.Removals}, words: e.words,
+	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths, e.opts}, words: e.words,
 		plan: &plan, place: e.place()}
 	if e.opts.Bucket != nil {
 		r.out = outputObjects{e.opts.Bucket}

@@ -65,7 +65,7 @@ func (d *Dir) plan(group []Change) (steps []*step, isDatabase bool, err error) {
 		return steps, false, nil
 	}
 	mayBeAside := len(group) > 1 && first.Seen != nil && first.old == nil // by an interrupted call
-	if !mayBeAside && !d.isDatabase(first.path) && !d.isDatabase(first.Staged) {
+	if !mayBeAside && !d.IsDatabase(first.path) && !d.IsDatabase(first.Staged) {
 		return steps, false, nil
 	}
 	for _, suffix := range sheaf.JournalSuffixes {
@@ -83,6 +83,15 @@ func (d *Dir) plan(group []Change) (steps []*step, isDatabase bool, err error) {
 		}
 	}
 	return steps, true, nil
+}
+
+// HasOtherJournals reports whether changes are those of a database, and leave out one of its journals that has data.
+func (d *Dir) HasOtherJournals(group ...Change) bool {
+	steps, _, err := d.plan(group)
+	return err != nil || slices.ContainsFunc(steps[len(group):], func(s *step) bool {
+		hadData, _ := d.hasData(s)
+		return hadData
+	})
 }
 
 // HasJournal reports whether a neighbour of a file may be named like its journal. info describes the file, and may be nil.
@@ -116,8 +125,8 @@ func (d *Dir) HasJournal(name string, info fs.FileInfo) bool {
 	return found[base(path)]
 }
 
-// isDatabase reports whether a path may be that of a database.
-func (d *Dir) isDatabase(path string) bool { return path != "" && d.test(path, dbfile.IsDatabase) }
+// IsDatabase reports whether a path in the FS may be that of a database.
+func (d *Dir) IsDatabase(path string) bool { return path != "" && d.test(path, dbfile.IsDatabase) }
 
 // hasData reports whether the journal of a step may have data, before or after it.
 func (d *Dir) hasData(s *step) (before, after bool) {

@@ -16,8 +16,8 @@ const TempPrefix = ".sheaf-out-"
 
 const ownerWrite = 0o200
 
-// TempPath returns an unused path beside another.
-func TempPath(beside string) string { return join(parent(beside), TempPrefix+rand.Text()) }
+// tempPath returns an unused path beside another.
+func tempPath(beside string) string { return join(parent(beside), TempPrefix+rand.Text()) }
 
 // Move is os.Rename for what a task has written, to a name that has nothing of the user's. It also moves read-only directories, files out
 // of them, and files to another file system.
@@ -49,7 +49,7 @@ func moveStaged(fsys FS, from, to string) error {
 
 // copyFile replaces a name by a copy of a file or link, with its permissions and its time. If isDurable, it returns when the disk has that.
 func copyFile(fsys FS, from, to string, isDurable bool) error {
-	temp := TempPath(to)
+	temp := tempPath(to)
 	info, err := fsys.Lstat(from)
 	switch {
 	case err != nil:
@@ -90,14 +90,10 @@ func copyContent(fsys FS, from, to string, isDurable bool) error {
 	return errors.Join(err, out.Close())
 }
 
-// StageLink creates a link beside a name, and returns its path. modified is in nanoseconds since 1970, and 0 means now.
-func StageLink(target, beside string, modified int64) (string, error) {
-	temp := TempPath(beside)
-	if err := os.Symlink(target, temp); err != nil {
-		return "", err
-	}
-	SetLinkTime(temp, modified)
-	return temp, nil
+// StageLink creates a link beside a name, and returns its path.
+func StageLink(target, beside string) (string, error) {
+	temp := tempPath(beside)
+	return temp, os.Symlink(target, temp)
 }
 
 // Unlock makes a read-only directory writable until restore is called. Only its owner can do that, so errors are left to the move.

@@ -73,11 +73,15 @@ type report struct {
 	why Reason
 }
 
+// label returns a path in the FS as the user would type it.
 func (d *Dir) label(path string) string {
-	if filepath.IsAbs(path) {
-		return path
+	if !filepath.IsAbs(path) {
+		path = join(d.fsys.Name(), path)
 	}
-	return join(d.fsys.Name(), path)
+	if wd, err := os.Getwd(); err == nil {
+		return strings.TrimPrefix(path, wd+"/")
+	}
+	return path
 }
 
 func (d *Dir) note(dir string, why Reason, name string) {

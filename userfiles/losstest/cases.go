@@ -5,10 +5,12 @@ import (
 	"path/filepath"
 )
 
-var cases = []struct {
+type lossCase struct {
 	name string
 	run  func(*scenario)
-}{
+}
+
+var cases = []lossCase{
 	{"unrelated files", func(s *scenario) {
 		mine := Files{"notes": "my notes", ".hidden": "my settings", "dir/notes": "my notes among outputs", "own/notes": "my directory"}
 		for name, content := range mine {
@@ -98,6 +100,37 @@ var cases = []struct {
 		s.offer(Files{"a": "second"})
 		s.wantInPlace(Files{"saved": "first"})
 	}},
+	{"database with the journal of a killed writer", func(s *scenario) {
+		s.deliver(Files{"d/a.db": database("first")})
+		s.write("d/a.db-wal", "my rows")
+		s.offer(Files{"d/a.db": database("second")})
+		s.wantPairs("a.db", Files{database("first"): "my rows"})
+	}},
+	{"journal of a deleted database", func(s *scenario) {
+		s.write("a.db-wal", "my rows")
+		s.offer(Files{"a.db": database("first")})
+		s.wantPairs("a.db", Files{})
+	}},
+	{"database that is delivered with its journal", func(s *scenario) {
+		s.deliver(Files{"a.db": database("first"), "a.db-wal": "first rows"})
+		s.deliver(Files{"a.db": database("second"), "a.db-wal": "second rows"})
+		s.wantPairs("a.db", Files{database("second"): "second rows"})
+		s.wantNothingKept()
+		s.write("a.db-wal", "my rows")
+		s.offer(Files{"a.db": database("third"), "a.db-wal": "third rows"})
+		s.wantPairs("a.db", Files{database("second"): "my rows", database("third"): "third rows"})
+	}},
+	{"names like those of a database", func(s *scenario) {
+		s.deliver(Files{"trip": "first"})
+		s.write("trip-journal", "my diary")
+		s.offer(Files{"trip": "second"})
+		s.wantInPlace(Files{"trip-journal": "my diary"})
+	}},
+	{"undisturbed repetition", func(s *scenario) {
+		s.deliver(Files{"d/a": "first"})
+		s.deliver(Files{"d/a": "second"})
+		s.wantNothingKept()
+	}},
 	{"failed delivery", func(s *scenario) { keepsOldContent(s, s.writer.Fail) }},
 	{"interrupted delivery", func(s *scenario) { keepsOldContent(s, s.writer.Interrupt) }},
 	{"edit after an interrupted delivery", func(s *scenario) {
@@ -119,3 +152,5 @@ func keepsOldContent(s *scenario, deliverPartly func(Files)) {
 	s.wantNoLoss()
 	s.deliver(next)
 }
+
+func database(content string) string { return "SQLite format 3\x00" + content }

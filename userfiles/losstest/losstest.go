@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
 // Files has contents by their paths, which are relative to [Writer.Dir].
@@ -29,11 +31,13 @@ type Writer struct {
 	Interrupt func(Files)
 	// FollowsDirLinks is set if the manual says that a link to a directory stands for that directory.
 	FollowsDirLinks bool
+	// CarriesModes is set if a file arrives with the mode that its task or host has given it.
+	CarriesModes bool
 }
 
 // Run runs the suite. newWriter returns a writer for an empty directory. The cases run in turn, so it may call t.Chdir.
 func Run(t *testing.T, newWriter func(t *testing.T, dir string) Writer) {
-	for _, c := range cases {
+	for _, c := range slices.Concat(cases, systemCases) {
 		t.Run(c.name, func(t *testing.T) {
 			s := &scenario{t: t, root: t.TempDir(), outside: t.TempDir(), owned: map[string]string{}}
 			s.writer = newWriter(t, s.root)
@@ -124,6 +128,25 @@ func (s *scenario) wantNoLoss() {
 		if !slices.Contains(found, content) {
 			s.t.Errorf("got the files %.60q, want one with %q, which the user wrote to %s", s.read(s.root), content, path)
 		}
+	}
+}
+
+// wantPairs checks that each database of a name has the journal that belongs to its content, and no other. Versions that were to be
+// delivered may be missing.
+func (s *scenario) wantPairs(base string, journals Files) {
+	s.t.Helper()
+	files := s.read(s.root)
+	for name, content := range files {
+		if got := files[name+"-wal"]; filepath.Base(name) == base && got != journals[content] {
+			s.t.Errorf("%s: got %q with the journal %q, want %q", name, content, got, journals[content])
+		}
+	}
+}
+
+func (s *scenario) wantNothingKept() {
+	s.t.Helper()
+	if kept, _ := filepath.Glob(filepath.Join(s.root, workdir.KeptPrefix+"*")); kept != nil {
+		s.t.Errorf("got %q among %.60q, want nothing kept", kept, s.read(s.root))
 	}
 }
 

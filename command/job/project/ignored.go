@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/ignore"
-	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // These bound the search of ignored directories, which may hold all the user's data.
@@ -100,7 +100,7 @@ func (w *walker) searchIgnored() {
 		budget -= len(list)
 		for _, e := range list {
 			p := path.Join(dir, e.Name())
-			if w.isExcluded(p) || strings.HasPrefix(e.Name(), move.TempPrefix) || workdir.IsSkipped(e.Name()) {
+			if w.isExcluded(p) || strings.HasPrefix(e.Name(), deliver.TempPrefix) || workdir.IsSkipped(e.Name()) {
 				continue
 			}
 			if info, err := e.Info(); err == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/ignore"
-	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // walker adds a file, or a directory with what is below it.
@@ -113,7 +113,7 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 
 func (w *walker) addChild(p string, e fs.DirEntry) error {
 	known, isKnown := w.tree.entries[p]
-	if strings.HasPrefix(e.Name(), move.TempPrefix) || workdir.IsSkipped(e.Name()) {
+	if strings.HasPrefix(e.Name(), deliver.TempPrefix) || workdir.IsSkipped(e.Name()) {
 		return nil
 	}
 	isItem := isKnown && known.Layer == Own

@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/deps"
-	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // failedFiles is what has become of the files of failed tasks.
@@ -51,7 +51,7 @@ func (c *Collector) takeFailed(e api.Ended, trace *deps.Trace) {
 				f.anyDiscarded = true
 				return fs.SkipAll
 			}
-			return f.kept.Keep(name, func(to string) error { return move.Rename(path, to) })
+			return f.kept.Keep(name, func(to string) error { return deliver.Move(path, to) })
 		})
 		if keeps {
 			f.err = cmp.Or(f.err, err)

@@ -47,7 +47,7 @@ func (c *Collector) updateTable(ctx context.Context) {
 		start := time.Now()
 		c.mu.Lock()
 		if !c.finished {
-			_ = c.table.SaveProgress(c.ui, c.in.Out, c.in.State) // Finish reports an error that lasts
+			_ = c.table.SaveProgress(c.in.Out, c.in.State) // Finish reports an error that lasts
 		}
 		c.mu.Unlock()
 		pause = max(minTableInterval, tablePause*time.Since(start))

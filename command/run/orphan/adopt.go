@@ -140,7 +140,7 @@ func (a *adoption) collect(ctx context.Context, client *api.Client, end time.Tim
 	}
 	err = c.recordAll(ctx)
 	place.NoteRestored(a.ui, out.Restored())
-	a.ui.Warn(out.ReportEdited()...)
+	a.ui.Warn(out.ReportKept()...)
 	return err
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/sheaf/workdir"
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // Failed is the directory in which -keep-failed keeps the files of a run's failed tasks. It is created with its first file.
@@ -19,13 +19,14 @@ type Failed struct {
 // Keep calls write with a free path for the name that a file would have had.
 func (f *Failed) Keep(name string, write func(path string) error) error {
 	if f.Dir == "" {
-		dir := move.FreePath(filepath.Join(f.parent, workdir.FailedName(time.Now())))
-		if err := move.CreateAside(dir, 0o777); err != nil {
+		dir := deliver.FreePath(filepath.Join(f.parent, workdir.FailedName(time.Now())))
+		if err := os.MkdirAll(dir, 0o777); err != nil {
 			return err
 		}
+		deliver.HideFromGit(dir)
 		f.Dir = dir
 	}
-	path := move.FreePath(filepath.Join(f.Dir, name))
+	path := deliver.FreePath(filepath.Join(f.Dir, name))
 	err := os.MkdirAll(filepath.Dir(path), 0o777)
 	if err == nil {
 		err = write(path)

@@ -3,6 +3,7 @@ package place
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -17,6 +18,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // ErrSameOut begins the error about a path in the {out} of two tasks.
@@ -35,6 +38,8 @@ type Out struct {
 	work   *workload.Work
 	bucket *outbucket.Bucket
 	sealed outdir.Sealed // by the last Commit
+
+	seenTable fs.FileInfo // by ReadTable
 
 	committed, empty atomic.Int64 // tasks; the second counts those that left no file in {out}
 }
@@ -182,19 +187,17 @@ func (o *Out) ReadTable() ([]byte, error) {
 	if o.bucket != nil {
 		return o.bucket.Read(TableName)
 	}
-	content, _ := os.ReadFile(o.Dir.Path(TableName)) // one that cannot be read is moved aside
+	o.seenTable, _ = netfs.Lstat(o.Dir.Path(TableName)) // nil if it is absent
+	content, _ := os.ReadFile(o.Dir.Path(TableName))    // one that cannot be read is moved aside
 	return content, nil
 }
 
-// WriteTable replaces the table of results.
-func (o *Out) WriteTable(content []byte) error {
+// WriteTable replaces the table of results that ReadTable has read. keep is "" if that may be destroyed.
+func (o *Out) WriteTable(content []byte, keep deliver.Reason) error {
 	if o.bucket != nil {
 		return o.bucket.Write(TableName, content)
 	}
-	err := o.Dir.WriteFile(TableName, func(f *os.File) error {
-		_, err := f.Write(content)
-		return err
-	})
+	err := o.Dir.WriteFile(deliver.Change{Name: TableName, Seen: o.seenTable, Keep: keep}, content)
 	if o.OnTable != nil {
 		o.OnTable(o.Dir.Path(TableName))
 	}

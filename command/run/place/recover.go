@@ -1,14 +1,13 @@
 package place
 
 import (
-	"strings"
-
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/launch"
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // removeScript removes the directory $1. It does so again, because a task that was starting may have created its {out} meanwhile.
@@ -46,26 +45,18 @@ func Recover(ui *output.UI, req *request.Request) {
 	}
 }
 
-// WarnKept warns about the unfinished outputs that any run has kept, because they may be the only copies.
+// WarnKept warns about the files that any run has kept, if they may be the only copies or are large.
 func WarnKept(ui *output.UI, req *request.Request) {
-	dir := req.Output.Dir
-	if dir == "" || req.Output.DryRun {
+	if req.Output.DryRun {
 		return
 	}
 	if req.Output.Bucket != nil {
 		warnUnsent(ui, req)
 	}
-	for _, kept := range outdir.Kept(dir) {
-		if label, hasFiles := move.DescribeAside(kept); hasFiles {
-			ui.Warnf("the input of unfinished tasks was moved, deleted or changed, so their {out} is kept in %s\n"+
-				"it may have the only copy: take what you need, and remove the directory", label)
-		}
+	if dir := req.Output.Dir; dir != "" && userfile.RealPath(dir) != userfile.RealPath(".") {
+		ui.Warn(deliver.Reminders(dir)...)
 	}
-	for _, kept := range outdir.KeptAbove(dir) {
-		ui.Warnf("files that tasks wrote outside {out} could not be put in place, so they are kept in %q, such as %q\n"+
-			"they may be the only copies: move them, and remove the directory; to avoid this, name them without {out}",
-			kept, strings.TrimPrefix(outdir.FirstFile(kept), kept+"/"))
-	}
+	ui.Warn(deliver.Reminders(".")...)
 }
 
 // NoteRestored reports the items that have been moved back.

@@ -70,6 +70,9 @@ func (a *applier) execute(action mirror.Action, stream *mirror.Stream) (err erro
 		if err == nil {
 			a.writes <- func() error {
 				sent, err := receipt()
+				if err == nil {
+					err = a.tree.Commit(action.Path, &sent, action.There)
+				}
 				return a.record(action, mirror.Record{Here: sent.Source, There: sent.Written, Digest: sent.Digest,
 					Fetched: action.Fetched && sent.Source == action.Here}, err)
 			}

@@ -97,7 +97,7 @@ func (s State) Pull() []Action {
 		r := s.Manifest[p]
 		return s.There[p] != r.There || r.WasIgnored && s.Here[p].Kind == Absent
 	})
-	plan := pull{State: s, children: map[string]int{}, cleared: map[string]bool{}}
+	plan := pull{State: s, children: map[string]int{}, cleared: map[string]bool{}, fetched: map[string]bool{}}
 	for p := range s.Here {
 		plan.children[parent(p)]++
 	}
@@ -107,8 +107,9 @@ func (s State) Pull() []Action {
 		}
 	}
 	for _, p := range changed {
-		if s.There[p].Kind != Absent {
+		if s.There[p].Kind != Absent && !plan.fetched[p] {
 			plan.addChanged(p)
+			plan.addJournals(p)
 		}
 	}
 	return plan.actions
@@ -120,9 +121,27 @@ type pull struct {
 	actions  []Action
 	children map[string]int  // how many entries each directory here has after the actions
 	cleared  map[string]bool // the files here that make way for a directory
+	fetched  map[string]bool // the journals that addJournals has added
 }
 
 func (s *pull) add(op Op, p string, r Record) { s.actions = append(s.actions, Action{op, p, r}) }
+
+// addJournals fetches a database with all its journals, even unchanged ones: the old files move away together, and a kill may have
+// left only some of them here.
+func (s *pull) addJournals(database string) {
+	if n := len(s.actions); n == 0 || s.actions[n-1].Path != database || s.actions[n-1].Op != Fetch || s.There[database].Kind != File {
+		return
+	}
+	for _, suffix := range sheaf.JournalSuffixes {
+		p := database + suffix
+		r, here, there := s.Manifest[p], s.Here[p], s.There[p]
+		isOnlyEditedHere := there == r.There && here.Kind != Absent && here != r.Here
+		if there.Kind == File && here.Kind != Dir && !isOnlyEditedHere && (s.class(p) == Travels || s.class(p) == OnlyFetched) {
+			s.add(Fetch, p, Record{Here: here, There: there})
+			s.fetched[p] = true
+		}
+	}
+}
 
 // addRemoved handles a path that a run has removed.
 func (s *pull) addRemoved(p string) {

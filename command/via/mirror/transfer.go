@@ -178,16 +178,18 @@ func (t *Tree) open(part Part) (*os.File, header, error) {
 type Arrival struct {
 	Source, Written Stat
 	Digest          Digest
+
+	staged string // the complete file, until it gets its name
 }
 
-// Receipt completes the arrival of a file.
+// Receipt writes a file beside its name. [Tree.Commit] or a [Delivery] must follow.
 type Receipt func() (Arrival, error)
 
 func failedReceipt(err error) Receipt {
 	return func() (Arrival, error) { return Arrival{}, err }
 }
 
-// Receive reads a file from a stream, to put it in the place of an expected version. A small one is written only by its receipt, which
+// Receive reads a file from a stream. expected is what it will replace. A small one is written only by its receipt, which
 // may be called concurrently with others. The stream stays usable after a [PathError] and [ErrVanished], which only receipts return.
 func (t *Tree) Receive(s *Stream, p string, expected Stat) (Receipt, error) {
 	var h header
@@ -209,17 +211,26 @@ func (t *Tree) Receive(s *Stream, p string, expected Stat) (Receipt, error) {
 			return failedReceipt(err), unlessRecoverable(err)
 		}
 		return func() (Arrival, error) {
-			return t.write(p, h, expected, func(w io.Writer) error {
+			return t.write(p, h, func(w io.Writer) error {
 				_, err := content.WriteTo(w)
 				return err
 			})
 		}, nil
 	}
-	arrival, err := t.write(p, h, expected, fill)
+	arrival, err := t.write(p, h, fill)
 	if unlessRecoverable(err) != nil {
 		return nil, err
 	}
 	return func() (Arrival, error) { return arrival, err }, nil
+}
+
+// Fetch is Receive with its receipt.
+func (t *Tree) Fetch(s *Stream, p string, expected Stat) (Arrival, error) {
+	receipt, err := t.Receive(s, p, expected)
+	if err != nil {
+		return Arrival{}, err
+	}
+	return receipt()
 }
 
 // Skip reads a file from a stream, and drops it.
@@ -239,6 +250,9 @@ func unlessRecoverable(err error) error {
 	return err
 }
 
+// EndsTransfer reports whether a stream is unusable after an error of [Tree.Fetch].
+func EndsTransfer(err error) bool { return unlessRecoverable(err) != nil }
+
 // skipAfter reads a content that an error keeps from being written. It returns the errors that end the transfer.
 func skipAfter(err error, fill func(io.Writer) error) error {
 	if unlessRecoverable(err) != nil {
@@ -247,8 +261,8 @@ func skipAfter(err error, fill func(io.Writer) error) error {
 	return unlessRecoverable(fill(io.Discard))
 }
 
-// write fills the partial file of a path, and commits it. It stays only if the stream breaks, for the next transfer to continue it.
-func (t *Tree) write(p string, h header, expected Stat, fill func(io.Writer) error) (a Arrival, err error) {
+// write fills the partial file of a path. After an error, it stays only if the stream has broken, for the next transfer to continue it.
+func (t *Tree) write(p string, h header, fill func(io.Writer) error) (a Arrival, err error) {
 	partial := t.name(partialPath(p, h.Source))
 	f, sum, err := openPartial(partial, h)
 	if err != nil {
@@ -258,8 +272,8 @@ func (t *Tree) write(p string, h header, expected Stat, fill func(io.Writer) err
 	err = cmp.Or(fill(io.MultiWriter(io.NewOffsetWriter(f, h.Offset), sum)), f.Close())
 	switch _, isOwn := errors.AsType[*fs.PathError](err); {
 	case err == nil:
-		a = Arrival{Source: h.Source, Digest: sum.Sum128()}
-		a.Written, err = t.commit(partial, p, h, expected)
+		a = Arrival{Source: h.Source, Digest: sum.Sum128(), staged: partial}
+		a.Written, err = finish(partial, h)
 		err = failure(p, err)
 	case isOwn:
 		err = writeError(p, err)
@@ -336,21 +350,40 @@ func (s *Stream) readEarlyEnd(p string) error {
 	return &PathError{p, reason}
 }
 
-// commit gives a complete file its time and its name.
-func (t *Tree) commit(partial, p string, h header, expected Stat) (Stat, error) {
+// finish gives a complete file its time and its mode, and returns its version. After a rename, it might have been edited.
+func finish(partial string, h header) (Stat, error) {
 	_ = os.Chtimes(partial, time.Time{}, time.Unix(0, h.Source.Time)) // some shares let only their owner set it
-	written, err := lstat(partial)                                    // after the rename, it might have been edited
+	written, err := lstat(partial)
 	if err == nil && h.Mode&ownerWrite == 0 && runtime.GOOS != "windows" && os.Chmod(partial, written.Mode&^ownerWrite) == nil {
-		written, err = lstat(partial) // Windows could not replace such a file
-	}
-	if err == nil {
-		err = t.clear(p, expected, File)
-	}
-	if err == nil {
-		err = os.Rename(partial, t.name(p))
-	}
-	if renamed, _ := lstat(t.name(p)); err == nil && isAlike(renamed, written) { // a rename sets the change time
-		written = renamed
+		return lstat(partial) // Windows could not replace such a file
 	}
 	return written, err
+}
+
+// Commit puts a file in the place of an expected version, in the mirror. The user's side has a [Delivery].
+func (t *Tree) Commit(p string, a *Arrival, expected Stat) error {
+	err := t.clear(p, expected, File)
+	if err == nil {
+		err = os.Rename(a.staged, t.name(p))
+	}
+	if err != nil {
+		a.Discard()
+		return failure(p, err)
+	}
+	t.noteRename(p, a)
+	return nil
+}
+
+// noteRename updates the version of a file, since a rename sets the change time.
+func (t *Tree) noteRename(p string, a *Arrival) {
+	if renamed, _ := lstat(t.name(p)); isAlike(renamed, a.Written) {
+		a.Written = renamed
+	}
+}
+
+// Discard removes a file that has not got its name. Otherwise the next transfer does.
+func (a *Arrival) Discard() {
+	if a.staged != "" {
+		_ = os.Remove(a.staged)
+	}
 }

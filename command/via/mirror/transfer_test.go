@@ -34,7 +34,10 @@ func TestInterruptedTransferContinues(t *testing.T) {
 		}
 		sent = wire.Len()
 		wire.Truncate(min(limit, sent))
-		_, err = NewTree(to, nil).Receive(s, "f", Stat{})
+		arrival, err := NewTree(to, nil).Fetch(s, "f", Stat{})
+		if err == nil {
+			err = NewTree(to, nil).Commit("f", &arrival, Stat{})
+		}
 		return sent, err
 	}
 	if _, err := transfer(600_000); !errors.Is(err, io.EOF) || len(must(List(to, Rules{}, "")).Listing) > 0 {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -14,8 +15,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/ignore"
-	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 var (
@@ -85,10 +87,15 @@ func (t *Tree) makeDir(dir string) error {
 	if err := t.makeDir(parent(dir)); err != nil {
 		return err
 	}
-	err := os.Mkdir(t.name(dir), 0o777)
+	mode := fs.FileMode(0o777)
+	if workdir.IsAside(path.Base(parent(dir))) { // the modes that protect kept files on the other side do not travel
+		mode = 0o700
+	}
+	err := os.Mkdir(t.name(dir), mode)
 	if errors.Is(err, fs.ErrExist) {
+		isExpected := t.listed == nil || t.listed[dir].Kind == Dir || path.Base(dir) == workdir.KeptDir // this command may have made that
 		var stat Stat
-		if stat, err = lstat(t.name(dir)); err == nil && (stat.Kind != Dir || t.listed != nil && t.listed[dir].Kind != Dir) {
+		if stat, err = lstat(t.name(dir)); err == nil && (stat.Kind != Dir || !isExpected) {
 			err = errNoDirectory
 		}
 	}
@@ -133,12 +140,6 @@ func removeCaches(dir string) {
 	}
 }
 
-// Has reports whether a path is a version.
-func (t *Tree) Has(p string, version Stat) bool {
-	stat, err := lstat(t.name(p))
-	return err == nil && (stat == version || isAlike(stat, version))
-}
-
 // Remove removes a path that a listing of this side has, unless it has changed or is a directory with entries. It returns what is left.
 func (t *Tree) Remove(p string, expected Stat) (left Stat, err error) {
 	err = t.clear(p, expected, Absent)
@@ -162,7 +163,11 @@ func (t *Tree) Create(p string, source, expected Stat) (Stat, error) {
 	case source.Kind == Dir:
 		return Stat{Kind: Dir}, failure(p, t.makeDir(p))
 	default:
-		err = move.Symlink(filepath.FromSlash(source.Target), t.name(p), 0)
+		var staged string
+		if staged, err = deliver.StageLink(filepath.FromSlash(source.Target), t.name(p)); err == nil {
+			defer os.Remove(staged) // it is gone after the move
+			err = os.Rename(staged, t.name(p))
+		}
 	}
 	return Stat{Kind: Link, Target: source.Target}, failure(p, err)
 }

@@ -2,7 +2,6 @@ package result
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/lazy"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 const (
@@ -43,18 +43,24 @@ var topLevel = []string{outputsDir, partitionsDir, streams[0], streams[1], table
 
 // destination is a locked directory. Each step of its commit is idempotent, so the next writer can finish an interrupted one.
 type destination struct {
-	root *os.Root
-	sum  *Summary
-	// interrupt, if not nil, is called before each change to the directory. An error stops the writer as a kill would.
-	interrupt func() error
+	root  *os.Root
+	fsys  *commitFS
+	files *deliver.Dir
+	sum   *Summary
 
 	// kept has the files of the directory's own result that the commit leaves alone. With keepsAllNested, those are all in its directories.
 	kept           nameSet
 	keepsAllNested bool
 }
 
+func newDestination(root *os.Root, sum *Summary, interrupt func() error) *destination {
+	fsys := &commitFS{Root: root, interrupt: interrupt}
+	return &destination{root: root, fsys: fsys, files: deliver.New(fsys, "."), sum: sum}
+}
+
 // commit replaces the earlier result with the staged one. It does nothing unless that is complete.
 func (d *destination) commit(ctx context.Context) error {
+	defer func() { d.sum.Warnings = d.files.Report() }()
 	next, err := readPrior(d.root, readyList)
 	if err != nil {
 		return err
@@ -69,7 +75,7 @@ func (d *destination) commit(ctx context.Context) error {
 		if err := d.clear(ctx, next.header); err != nil {
 			return fmt.Errorf("remove the earlier result: %w", err)
 		}
-		if err := d.rename(readyList, installingList); err != nil {
+		if err := d.fsys.Rename(readyList, installingList); err != nil {
 			return err
 		}
 	}
@@ -88,7 +94,7 @@ func (d *destination) commit(ctx context.Context) error {
 	if err := d.move(installingList, listName); err != nil {
 		return err
 	}
-	if err := d.step(); err != nil {
+	if err := d.fsys.step(); err != nil {
 		return err
 	}
 	return d.root.RemoveAll(stagingDir)
@@ -157,76 +163,47 @@ func (d *destination) clearInterrupted(ctx context.Context) error {
 }
 
 // install moves staged entries of a directory into place; nil means all. It merges directories that exist.
-func (d *destination) install(dir string, names []string) error {
-	from, err := openDirectory(d.root, path.Join(stagingDir, dir))
-	if err != nil {
-		return err
-	}
-	defer from.close()
-	to, err := openDirectory(d.root, dir)
-	if err != nil {
-		return err
-	}
-	defer to.close()
+func (d *destination) install(dir string, names []string) (err error) {
 	if names == nil {
-		if names, err = from.file.Readdirnames(-1); err != nil {
+		if names, err = readNames(d.root, path.Join(stagingDir, dir)); err != nil {
 			return err
 		}
 	}
+	var changes []deliver.Change
 	for _, name := range names {
-		if err := d.installEntry(from, to, name); err != nil {
+		c := deliver.Change{Name: path.Join(dir, name), Staged: path.Join(stagingDir, dir, name), Keep: deliver.Edited}
+		staged, err := lstat(d.root, c.Staged)
+		if staged != nil {
+			c.Seen, err = lstat(d.root, c.Name)
+		}
+		switch {
+		case err != nil, staged == nil:
+		case c.Seen == nil:
+			changes = append(changes, c)
+		case staged.IsDir() && c.Seen.IsDir():
+			err = d.install(c.Name, nil)
+		default:
+			changes, err = append(changes, c), deliver.KeepPrivate(d.fsys, c.Name, c.Staged)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return d.files.Apply(changes...)
 }
 
-func (d *destination) installEntry(from, to *directory, name string) error {
-	staged, err := lstat(from.Root, name)
-	if staged == nil {
-		return err
-	}
-	existing, err := lstat(to.Root, name)
-	switch {
-	case err != nil, existing == nil:
-	case os.SameFile(staged, existing):
-		return nil
-	case staged.IsDir() && existing.IsDir():
-		return d.install(path.Join(to.name, name), nil)
-	default:
-		err = d.setAside(path.Join(to.name, name))
-	}
-	if err == nil {
-		err = d.step()
-	}
+func readNames(root *os.Root, dir string) ([]string, error) {
+	f, err := root.OpenFile(dir, os.O_RDONLY|noPoll, 0)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return from.move(name, to, name)
+	defer f.Close()
+	return f.Readdirnames(-1)
 }
 
-// setAside moves a file or directory that must not be deleted to the same path below a new directory kept-<n>.
-func (d *destination) setAside(name string) error {
-	for n := 1; d.sum.MovedTo == "" || d.occupied(path.Join(d.sum.MovedTo, name)); n++ {
-		dir := fmt.Sprintf("kept-%d", n)
-		if err := d.root.Mkdir(dir, 0o777); err == nil {
-			d.sum.MovedTo = dir
-		} else if !errors.Is(err, fs.ErrExist) {
-			return err
-		}
-	}
-	to := path.Join(d.sum.MovedTo, name)
-	if err := d.root.MkdirAll(path.Dir(to), 0o777); err != nil {
-		return err
-	}
-	if err := d.rename(name, to); err != nil {
-		return err
-	}
-	d.sum.Moved++
-	if d.sum.Moved == 1 {
-		d.sum.FirstMoved = name
-	}
-	return nil
+// keep moves a file or directory aside that must not be deleted.
+func (d *destination) keep(name string) error {
+	return d.files.Apply(deliver.Change{Name: name, Keep: deliver.Edited})
 }
 
 // occupied reports whether a path exists, or one of its parents is not a directory.
@@ -251,31 +228,47 @@ func (d *destination) obstacle(name string) string {
 	return ""
 }
 
-// move renames a file. It creates the parents of the new name, and sets aside any obstacle.
+// move renames a file, and keeps any obstacle. It creates the parents of the new name, each as open as that of the old one.
 func (d *destination) move(from, to string) error {
 	if obstacle := d.obstacle(to); obstacle != "" {
-		if err := d.setAside(obstacle); err != nil {
+		if err := d.keep(obstacle); err != nil {
 			return err
 		}
 	}
-	if err := d.root.MkdirAll(path.Dir(to), 0o777); err != nil {
-		return err
+	if !isRealDir(d.root, path.Dir(to)) {
+		if err := deliver.MakeParents(d.fsys, ".", to, from); err != nil {
+			return err
+		}
 	}
-	return d.rename(from, to)
+	return d.fsys.Rename(from, to)
 }
 
-func (d *destination) rename(from, to string) error {
-	if err := d.step(); err != nil {
-		return err
-	}
-	return d.root.Rename(from, to)
+// commitFS is the directory of a commit.
+type commitFS struct {
+	*os.Root
+	// interrupt, if not nil, is called before each change of a name. An error stops the writer as a kill would.
+	interrupt func() error
 }
 
-func (d *destination) step() error {
-	if d.interrupt == nil {
+func (f *commitFS) step() error {
+	if f.interrupt == nil {
 		return nil
 	}
-	return d.interrupt()
+	return f.interrupt()
+}
+
+func (f *commitFS) Rename(from, to string) error {
+	if err := f.step(); err != nil {
+		return err
+	}
+	return f.Root.Rename(from, to)
+}
+
+func (f *commitFS) Remove(name string) error {
+	if err := f.step(); err != nil {
+		return err
+	}
+	return f.Root.Remove(name)
 }
 
 // legacyStaged matches the names of the files in legacyStaging.
@@ -294,7 +287,7 @@ func (d *destination) openStaging(run sheaf.RunID) (*os.Root, error) {
 		foreign := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !legacyStaged.MatchString(e.Name()) })
 		if line, err := firstLine(d.root, legacyStaging+"/"+listName); err == nil && !foreign {
 			if _, ok := parseHeader(line); ok || len(line) == 0 { // its writes were buffered
-				if err := d.rename(legacyStaging, stagingDir); err != nil {
+				if err := d.fsys.Rename(legacyStaging, stagingDir); err != nil {
 					return nil, err
 				}
 			}
@@ -315,8 +308,14 @@ func (d *destination) reusable(next header) (bool, error) {
 // stageExisting stages the directory's file of this name if it has this size. The caller checks its content.
 func (d *destination) stageExisting(name string, size int64) bool {
 	info, err := d.root.Lstat(name)
-	if err != nil || !info.Mode().IsRegular() || info.Size() != size || !isRealDir(d.root, path.Dir(name)) {
+	if err != nil || !info.Mode().IsRegular() || info.Size() != size || !isRealDir(d.root, path.Dir(name)) || d.mayBeDatabase(name, info) {
 		return false
 	}
 	return linkOrCopy(d.root, name, stagingDir+"/"+name) == nil
+}
+
+// mayBeDatabase reports whether a file may be a journal, or have one. It then neither stays nor shares its inode with the next result: the
+// files of a database are replaced together. It may be called concurrently.
+func (d *destination) mayBeDatabase(name string, info fs.FileInfo) bool {
+	return sheaf.JournalOf(name) != "" || d.files.HasJournal(name, info)
 }

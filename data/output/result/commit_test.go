@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +22,11 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/sheaf-run/agent/sheaf"
+)
+
+var (
+	keptDir  = regexp.MustCompile(`^\.sheaf-kept-files[.\d]*(/[^/ ]+)?`)
+	keptNote = regexp.MustCompile(keptDir.String() + `/(WHY\.txt|\.gitignore)\b`)
 )
 
 // constantTable is a table of outcomes with fixed content.
@@ -223,7 +229,7 @@ func (m *dirModel) write(t *rapid.T, r *modelRun) {
 	after := snapshot(t, m.dir)
 	for name, content := range before {
 		moved := strings.HasPrefix(content, "user") && after[name] != content && after[PreviousDir+"/"+name] != content
-		if moved && s.Moved == 0 && !strings.HasPrefix(name, stagingDir) {
+		if moved && s.Warnings == nil && !strings.HasPrefix(name, stagingDir) {
 			t.Fatalf("%s was moved: got the summary %+v, want it reported", name, s)
 		}
 	}
@@ -237,7 +243,7 @@ func (m *dirModel) write(t *rapid.T, r *modelRun) {
 		t.Fatalf("got %q, want %q", got, r.want)
 	}
 	for name, content := range after {
-		if strings.HasPrefix(name, ".sheaf-") && !strings.HasPrefix(content, "user") &&
+		if strings.HasPrefix(name, ".sheaf-") && !strings.HasPrefix(content, "user") && !keptNote.MatchString(name) &&
 			!(r.incomplete && strings.HasPrefix(name, PreviousDir)) {
 			t.Fatalf("got the leftover %s", name)
 		}
@@ -247,7 +253,7 @@ func (m *dirModel) write(t *rapid.T, r *modelRun) {
 // edit creates, overwrites or replaces a file. An overwritten file keeps its time and, if it is long enough, its size.
 func (m *dirModel) edit(t *rapid.T) {
 	name := rapid.SampledFrom([]string{
-		"stdout", outcomesName, tableName, "notes", ".partial/x", "kept-1", "outputs/o/a", "outputs/o/a/x", "outputs/o/b", "outputs/o/l",
+		"stdout", outcomesName, tableName, "notes", ".partial/x", ".sheaf-kept-files", "outputs/o/a", "outputs/o/a/x", "outputs/o/b", "outputs/o/l",
 		"outputs/o/d/e", "outputs/o/d/mine", "partitions/0/stderr", PreviousDir + "/outputs/o/b", listName,
 		"o/a", "o/b", "o/l", "o/d/mine",
 	}).Draw(t, "path")
@@ -352,9 +358,13 @@ func TestDirectoriesOfEarlierVersions(t *testing.T) {
 		write(t, dir, w.source())
 		want := []string{"outputs/o/f=new", "stderr=", "stdout="}
 		if c.edited {
-			want = append([]string{"kept-1/results.csv=" + table}, want...)
+			want = append([]string{"kept/results.csv=" + table}, want...)
 		}
-		if got := tree(t, dir); !slices.Equal(got, want) {
+		got := slices.DeleteFunc(tree(t, dir), keptNote.MatchString)
+		for i := range got {
+			got[i] = keptDir.ReplaceAllString(got[i], "kept")
+		}
+		if !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}

@@ -23,12 +23,12 @@ func Copy(ctx context.Context, dir, from string) (sum Summary, err error) {
 		return sum, err
 	}
 	defer func() { _ = root.Close() }()
-	dest := &destination{root: root, sum: &sum}
+	dest := newDestination(root, &sum, nil)
 	for _, step := range []func() error{
 		func() error { return dest.commit(ctx) }, // of an interrupted writer
 		func() error { return root.RemoveAll(stagingDir) },
 		func() error { return copytree.Copy(from, filepath.Join(dir, stagingDir)) },
-		func() error { return dest.rename(stagingDir+"/"+listName, readyList) },
+		func() error { return dest.fsys.Rename(stagingDir+"/"+listName, readyList) },
 		func() error { return dest.commit(ctx) },
 	} {
 		if err := step(); err != nil {

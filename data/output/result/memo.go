@@ -118,7 +118,7 @@ func (k *keeper) keep(name string, key uint64) {
 }
 
 // keepOutput reports whether a file of an output stays, and sets its digest if so.
-func (k *keeper) keepOutput(j *download) (bool, error) {
+func (k *keeper) keepOutput(d *destination, j *download) (bool, error) {
 	if k == nil {
 		return false, nil
 	}
@@ -130,7 +130,7 @@ func (k *keeper) keepOutput(j *download) (bool, error) {
 		content.sha256 = k.old.Joined[content.parts]
 	}
 	key, info := k.find(path.Dir(j.name), j.name, content.sha256)
-	if info == nil || !hasAttributes(info, j.line) {
+	if info == nil || !hasAttributes(info, j.line) || d.mayBeDatabase(j.name, info) {
 		return false, nil
 	}
 	k.keep(j.name, key)
@@ -140,8 +140,7 @@ func (k *keeper) keepOutput(j *download) (bool, error) {
 
 // hasAttributes reports whether a file has the mode and the time that writing it would set.
 func hasAttributes(info fs.FileInfo, l *output.Line) bool {
-	mode, current := fs.FileMode(l.Mode)&fs.ModePerm|0o400, info.Mode().Perm()
-	return (mode == current || mode == 0o644 && current&0o111 == 0) && (l.Modified.IsZero() || l.Modified.Equal(info.ModTime()))
+	return hasMode(info, l) && (l.Modified.IsZero() || l.Modified.Equal(info.ModTime()))
 }
 
 // keepPartition reports whether the directory of a partition stays, with all its files.

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -96,9 +96,7 @@ func (w *twins) dirs() [2]string {
 	return [2]string{w.base + "/with/result", w.base + "/without/result"}
 }
 
-var keptDir = regexp.MustCompile(`^kept-\d+`)
-
-// describe lists the entries of a directory. With mergesKept it ignores which kept-N has a file, since each writer starts its own.
+// describe lists the entries of a directory. With mergesKept it ignores which directory has kept a file, since each writer starts its own.
 func (w *twins) describe(dir string, mergesKept bool) (list []string) {
 	contents := snapshot(w.t, dir)
 	err := filepath.Walk(dir, func(p string, info fs.FileInfo, err error) error {
@@ -112,7 +110,7 @@ func (w *twins) describe(dir string, mergesKept bool) (list []string) {
 		}
 		if !mergesKept || !keptDir.MatchString(name) {
 			list = append(list, text)
-		} else if !info.IsDir() {
+		} else if !info.IsDir() && !keptNote.MatchString(name) {
 			list = append(list, keptDir.ReplaceAllString(text, "kept"))
 		}
 		return nil
@@ -261,7 +259,10 @@ func TestMemoAtEachStepOfCommit(t *testing.T) {
 		w.edit("overwrite", "outputs/o/d/f")
 		w.write(next, true)
 		all := snapshot(t, w.dirs()[0])
-		if got, kept := all["outputs/o/d/f"], all["kept-1/outputs/o/d/f"]; got != "constant" || kept != "BBBBBBBB" {
+		for name, content := range all {
+			all[keptDir.ReplaceAllString(name, "kept")] = content
+		}
+		if got, kept := all["outputs/o/d/f"], all["kept/outputs/o/d/f"]; got != "constant" || kept != "BBBBBBBB" {
 			t.Fatalf("after %d steps: got %q and the kept file %q, want the output and the edit", steps, got, kept)
 		}
 	}
@@ -288,7 +289,7 @@ func TestMemoLeavesUnchangedFilesAlone(t *testing.T) {
 	}
 	for v.id = 1; v.id <= 2; v.id++ { // the second needs the memo of a Write that has kept its files
 		src, run := v.source(memos)
-		if s := write(t, dir, src); s != (Summary{Files: 4, Bytes: 12, Kept: 4}) || run.fetched.Load() != 0 {
+		if s := write(t, dir, src); !reflect.DeepEqual(s, Summary{Files: 4, Bytes: 12, Kept: 4}) || run.fetched.Load() != 0 {
 			t.Errorf("got %+v and %d requests, want 4 kept files and none", s, run.fetched.Load())
 		}
 		if n, _ := unix.Read(watch, make([]byte, 4096)); n > 0 {

@@ -68,7 +68,7 @@ func (w *writer) writeOutputs(ctx context.Context) error {
 			var destDir *directory
 			defer func() { destDir.close() }()
 			for j := range todo {
-				isKept, err := w.keeper.keepOutput(j)
+				isKept, err := w.keeper.keepOutput(w.dest, j)
 				if err = cmp.Or(ctx.Err(), err); err != nil {
 					return err
 				}

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -134,7 +135,7 @@ func TestWrite(t *testing.T) {
 	}
 	dir := t.TempDir() + "/new/folder"
 	s := write(t, dir, w.source())
-	if s != (Summary{Files: 5, Bytes: 17, Fetched: 17}) {
+	if !reflect.DeepEqual(s, Summary{Files: 5, Bytes: 17, Fetched: 17}) {
 		t.Errorf("got summary %+v, want 5 files and 17 bytes", s)
 	}
 	want := []string{

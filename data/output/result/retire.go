@@ -12,6 +12,9 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // coarsestTime is the resolution of modification times on FAT, the coarsest in use.
@@ -35,17 +38,19 @@ func (d *destination) retire(ctx context.Context, old *priorResult, to string, w
 			return err
 		}
 	}
-	edited, started, buf := map[string]bool{}, time.Now().Add(-coarsestTime), make([]byte, 256<<10)
-	if to == "" {
-		err := d.eachFile(old, func(string) {}, func(f listedFile) error {
-			if !d.unchanged(ctx, old, f, buf) {
-				edited[f.name] = true
-			}
-			return ctx.Err()
-		})
-		if err != nil {
-			return err
+	r := retirement{destination: d, old: old, to: to, edited: map[string]bool{}, journals: map[string][]listedFile{},
+		started: time.Now().Add(-coarsestTime), buf: make([]byte, 256<<10)}
+	err := d.eachFile(old, func(string) {}, func(f listedFile) error {
+		if to == "" && !d.unchanged(ctx, old, f, r.buf) {
+			r.edited[f.name] = true
 		}
+		if database := sheaf.JournalOf(f.name); database != "" {
+			r.journals[database] = append(r.journals[database], f)
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return err
 	}
 	if list := path.Join(old.dir(), retiringList); old.list != list {
 		if err := d.move(old.list, list); err != nil {
@@ -53,36 +58,73 @@ func (d *destination) retire(ctx context.Context, old *priorResult, to string, w
 		}
 		old.list = list
 	}
-	err := d.eachFile(old, d.prune, func(f listedFile) error {
-		name := path.Join(old.dir(), f.name)
-		switch {
-		case to != "" && d.occupied(path.Join(to, f.name)) && !d.unchanged(context.WithoutCancel(ctx), old, f, buf):
-			return d.setAside(name) // it was created after an interrupted commit had moved the listed one
-		case to != "":
-			return d.move(name, path.Join(to, f.name))
-		case edited[f.name], f.Link == "" && f.info.ModTime().After(started) && !d.unchanged(context.WithoutCancel(ctx), old, f, buf):
-			return d.setAside(name)
+	leaveDir := func(dir string) { d.prune(dir, old.dir()) }
+	ctx = context.WithoutCancel(ctx)
+	err = d.eachFile(old, leaveDir, func(f listedFile) error {
+		if sheaf.JournalOf(f.name) != "" {
+			return nil
 		}
-		if err := d.step(); err != nil {
-			return err
-		}
-		return f.dir.Remove(path.Base(f.name))
+		return r.retireFiles(ctx, append([]listedFile{f}, r.journals[f.name]...))
 	})
+	if err == nil && len(r.journals) > 0 { // some have no database
+		err = d.eachFile(old, leaveDir, func(f listedFile) error { return r.retireFiles(ctx, []listedFile{f}) })
+	}
 	switch {
 	case err != nil:
 	case to != "":
 		err = d.move(old.list, path.Join(to, listName))
 	case old.edited:
-		err = d.setAside(old.list)
+		err = d.keep(old.list)
 	default:
-		if err = d.step(); err == nil {
-			err = d.root.Remove(old.list)
-		}
+		err = d.fsys.Remove(old.list)
 	}
 	if err == nil {
-		d.prune(old.dir())
+		leaveDir(old.dir())
 	}
 	return err
+}
+
+// retirement is the state of retire.
+type retirement struct {
+	*destination
+	old *priorResult
+	to  string
+
+	edited   map[string]bool
+	journals map[string][]listedFile // by the names of their databases; their directories are closed
+	started  time.Time               // files that are newer have to be compared again
+	buf      []byte
+}
+
+// retireFiles retires a file with those of its journals that are listed.
+func (r *retirement) retireFiles(ctx context.Context, files []listedFile) error {
+	var changes []deliver.Change
+	staysWhole := r.to != ""
+	for _, f := range files {
+		f.dir = files[0].dir
+		c := deliver.Change{Name: path.Join(r.old.dir(), f.name), Seen: f.info}
+		if err := deliver.KeepPrivate(r.fsys, c.Name, stagingDir+"/"+f.name); err != nil {
+			return err
+		}
+		isInTheWay := r.to != "" && r.occupied(path.Join(r.to, f.name)) // if it was created after an interrupted commit had moved it
+		mayBeEdited := isInTheWay || r.to == "" && f.Link == "" && f.info.ModTime().After(r.started)
+		if r.edited[f.name] || mayBeEdited && !r.unchanged(ctx, r.old, f, r.buf) {
+			c.Keep, staysWhole = deliver.Edited, false
+		}
+		changes = append(changes, c)
+	}
+	if staysWhole && r.files.HasOtherJournals(changes...) { // those would stay behind
+		changes[0].Keep, staysWhole = deliver.Database, false
+	}
+	if !staysWhole {
+		return r.files.Apply(changes...)
+	}
+	for i, c := range changes {
+		if err := r.move(c.Name, path.Join(r.to, files[i].name)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // retireFailed retires the result in FailedDir if it is of the same run.
@@ -135,9 +177,13 @@ func (d *destination) eachFile(old *priorResult, leaveDir func(dir string), fn f
 	})
 }
 
-// prune removes a directory and its parents if they are empty, unless the staged result has them too.
-func (d *destination) prune(dir string) {
+// prune removes a directory of the result in top, and its parents, if they are empty, unless the staged result has them too. Where that has
+// one under its own top, it takes over what the user has closed.
+func (d *destination) prune(dir, top string) {
 	for ; dir != "." && !isRealDir(d.root, stagingDir+"/"+dir); dir = path.Dir(dir) {
+		if name, isBelow := strings.CutPrefix(dir, top+"/"); isBelow {
+			_ = deliver.KeepPrivate(d.fsys, dir, stagingDir+"/"+name) // an error would fail the next step too
+		}
 		if isRealDir(d.root, dir) && d.root.Remove(dir) != nil {
 			return
 		}

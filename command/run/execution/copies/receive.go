@@ -225,9 +225,6 @@ func (r *receiver) stageOut(d *download, partition int, files []returned.File) (
 		if !taken && r.layout.tree.ChangedSinceStart(r.out.Dir.Path(final)) {
 			return nil, &returned.KeptError{Path: r.out.Dir.Path(final), Reason: returned.ChangedReason}
 		}
-		if err := r.files.CheckClosed(r.out.Dir.Path(final)); err != nil {
-			return nil, err
-		}
 		links[name] = f.Link != ""
 		isRelativeLink := f.Link != "" && !path.IsAbs(f.Link)
 		if isRelativeLink && !filepath.IsLocal(path.Join(path.Dir(name), f.Link)) { // it leads out of {out}

@@ -4,16 +4,15 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
-	"crypto/rand"
 	"encoding/hex"
 	"io"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf/workdir"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // An upload replaces only what the same item has written. Any other object is first copied aside, by the service. Objects carry their
@@ -72,9 +71,7 @@ func hasETag(open func() (io.ReadCloser, error), etag string) bool {
 	return err == nil && hex.EncodeToString(sum.Sum(nil)) == strings.Trim(etag, `"`)
 }
 
-func newAsideDir() string {
-	return workdir.ReplacedPrefix + time.Now().UTC().Format("20060102-150405-") + strings.ToLower(rand.Text()[:6]) + "/"
-}
+func newAsideDir() string { return workdir.KeptDir + "/" + deliver.NewID() + "/" }
 
 // Report returns the warning about the objects that were copied aside, if any. b may be nil.
 func (b *Bucket) Report() []string {

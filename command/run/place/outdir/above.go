@@ -5,10 +5,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf/lazy"
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -28,8 +29,8 @@ const (
 	mirrorLevels = 3
 	// maxLinks limits the entries of a directory that the mirror links to, and so the time that a run needs to start.
 	maxLinks = 200
-	// abovePrefix begins the name of a directory with what tasks wrote to the mirror, and could not be moved into place.
-	abovePrefix = ".sheaf-above-"
+	// aboveName is the kept directory with what tasks wrote to the mirror, and could not be moved into place.
+	aboveName = "above"
 )
 
 var (
@@ -152,31 +153,39 @@ func (m *mirror) clear(place bool) error {
 		m.place(m.root)
 	}
 	staging := filepath.Dir(m.root)
-	kept := filepath.Join(m.out, abovePrefix+strings.TrimPrefix(filepath.Base(staging), StagingPrefix))
 	entries, err := os.ReadDir(staging)
 	if err != nil {
 		return err
 	}
+	var left []string
 	for _, e := range entries {
-		if ownName.MatchString(e.Name()) {
-			continue
-		}
-		if err := keepAside(join(staging, e.Name()), kept); err != nil {
-			return err
+		if !ownName.MatchString(e.Name()) {
+			left = append(left, join(staging, e.Name()))
 		}
 	}
-	return keepAside(m.root, kept) // last, because it tells the next run to look for the others
+	return m.keep(append(left, m.root)) // last, because it tells the next run to look for the others
 }
 
-// keepAside moves a tree into a directory, unless it has no files.
-func keepAside(path, dir string) error {
-	if FirstFile(path) == "" {
+// keep moves the trees that have files into a closed directory.
+func (m *mirror) keep(trees []string) error {
+	if trees = slices.DeleteFunc(trees, func(path string) bool { return FirstFile(path) == "" }); len(trees) == 0 {
 		return nil
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
+	dir, err := m.reserve(aboveName, deliver.Above)
+	if err == nil {
+		err = os.Mkdir(dir, 0o700)
 	}
-	return move.Rename(path, join(dir, filepath.Base(path)))
+	for _, path := range trees {
+		if err == nil {
+			err = deliver.Move(path, join(dir, filepath.Base(path)))
+		}
+	}
+	return err
+}
+
+// reserve returns a path for what tasks have left. It may be called during a commit.
+func (m *mirror) reserve(name string, why deliver.Reason) (string, error) {
+	return deliver.New(deliver.Host, m.out).Reserve(name, why)
 }
 
 // place moves the entries of a directory of the mirror into place. It replaces nothing, because the tasks may not have seen it.
@@ -191,7 +200,7 @@ func (m *mirror) place(dir string) {
 		case dir == m.tasks && taskName.FindString(e.Name()) == e.Name(): // it was written after its commit
 		case err == nil && e.IsDir():
 			m.place(from)
-		case err == nil && move.SameContent(from, to):
+		case err == nil && deliver.SameContent(from, to):
 			_ = os.Remove(from) // otherwise it is kept
 		case errors.Is(err, fs.ErrNotExist) && (allowed || m.within == ""):
 			err = filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
@@ -200,7 +209,7 @@ func (m *mirror) place(dir string) {
 				}
 				return err
 			})
-			if err == nil && move.Rename(from, to) == nil {
+			if err == nil && deliver.Move(from, to) == nil {
 				m.placed = append(m.placed, to)
 			}
 		}
@@ -249,6 +258,3 @@ func FirstFile(root string) (first string) {
 // Above returns the paths above the directory that Close has moved into place, and those of which tasks have moved or removed only the
 // mirror's link.
 func (d *Dir) Above() (placed, unchanged []string) { return d.rescuer.placed, d.rescuer.taken }
-
-// KeptAbove returns the directories in which any run has kept files that tasks wrote above the output directory.
-func KeptAbove(dir string) []string { return move.ListAside(dir, abovePrefix) }

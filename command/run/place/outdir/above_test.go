@@ -51,12 +51,13 @@ func TestAbove(t *testing.T) {
 				t.Fatal(err)
 			}
 			var kept []string
-			for _, dir := range KeptAbove("res/txt") {
+			for _, dir := range keptDirs("res/txt", "/above") {
 				kept = slices.DeleteFunc(slices.Sorted(maps.Values(tree(t, dir))), func(s string) bool { return s == "/" })
 				if err := os.RemoveAll(dir); err != nil {
 					t.Fatal(err)
 				}
 			}
+			shell(t, ".", "rm -rf res/txt/.sheaf-kept-files")
 			want := files{"p/res/conf": "0", "p/res/txt/x": "x", "unrelated": "", "p/unrelated": ""}
 			maps.Copy(want, c.want)
 			if got := tree(t, top); !maps.Equal(got, want) || !slices.Equal(kept, c.kept) {

@@ -8,12 +8,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf/workdir"
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -26,11 +25,9 @@ type commit struct {
 	inspection *inspection // may be nil
 
 	files      []string
-	replaced   []string        // regular files that the output directory has already
-	moves      []string        // files, and whole directories that the output directory does not have yet
-	oldLinks   []string        // those of earlier tasks, where this one has directories
-	linkedOut  map[string]bool // the replaced files that are behind a link which leaves the output directory
-	leavesDirs bool            // the staging directory has directories, which may stay after the moves
+	moves      []deliver.Change // files, and whole directories that the output directory does not have yet
+	linkedOut  map[string]bool  // the replaced files that are behind a link which leaves the output directory
+	leavesDirs bool             // the staging directory has directories, which may stay after the moves
 }
 
 // Commit moves everything that a partition has written into place, and returns the names of its files. name is its {out}. All
@@ -51,22 +48,20 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 		return nil, err
 	}
 	defer c.unlock()()
-	if err := c.protect(); err != nil {
+	unmarked, err := c.protect()
+	if err != nil {
 		return nil, err
 	}
 	for _, file := range c.files {
 		d.Reserve(file, partition)
 	}
-	for _, name := range c.moves {
-		if slices.Contains(c.oldLinks, name) {
-			_ = os.Remove(d.Path(name)) // the rename reports an error
-		}
-		if err := move.Rename(join(c.root, name), d.Path(name)); err != nil {
-			return nil, fmt.Errorf("move output %q into place: %w", d.Path(name), cmp.Or(errors.Unwrap(err), err))
+	for group := range deliver.Groups(c.moves, func(move deliver.Change) string { return move.Name }) {
+		if err := d.files.Apply(group...); err != nil {
+			return nil, fmt.Errorf("move output %q into place: %w", d.Path(group[0].Name), cmp.Or(errors.Unwrap(err), err))
 		}
 	}
-	for _, file := range c.replaced {
-		_ = os.Remove(join(c.root, file)) // a rename does nothing if both names are links to one file, as after ln {} {out}
+	for _, name := range unmarked {
+		d.Guard.OnlyCopies.Remove(name)
 	}
 	d.forgetTrace(partition)
 	return c.files, d.CheckInPlace() // a purge may have taken files and left their directories
@@ -89,11 +84,12 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 			c.leavesDirs = true
 			continue
 		}
-		var target fs.FileInfo
+		var seen, target fs.FileInfo // the latter stays nil for a link that a directory replaces
 		if exists && e.IsDir() && c.isOutputLink(name) {
-			c.oldLinks = append(c.oldLinks, name)
+			seen = c.existing(name, false)
 		} else if exists {
-			target = c.existing(name, e.IsDir())
+			seen = c.existing(name, e.IsDir())
+			target = seen
 		}
 		keep := true
 		switch {
@@ -107,16 +103,13 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 			keep = keep || !isPrepared
 		default:
 			err = c.addFile(name, e.Type(), target != nil)
-			if target != nil && target.Mode().IsRegular() {
-				c.replaced = append(c.replaced, name)
-			}
 		}
 		if err != nil {
 			return false, err
 		}
 		isMerged := target != nil && e.IsDir() // its entries move instead
 		if keep && exists && !isMerged {
-			c.moves = append(c.moves, name)
+			c.moves = append(c.moves, deliver.Change{Name: name, Staged: join(c.root, name), Seen: seen})
 		}
 		written = written || keep
 	}

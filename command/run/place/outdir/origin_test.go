@@ -42,7 +42,7 @@ func TestRecoverAfterMove(t *testing.T) {
 			shell(t, root, c.move)
 			t.Chdir(filepath.Join(root, c.project))
 			Recover(c.out)
-			shell(t, ".", "mv "+c.out+"/.sheaf-kept-* kept; rmdir "+c.out)
+			shell(t, ".", "mv "+c.out+"/.sheaf-kept-files/* kept; rm kept/WHY.txt; rmdir "+c.out+"/.sheaf-kept-files "+c.out)
 			if got := tree(t, "."); !maps.Equal(got, c.want) {
 				t.Errorf("got %v, want %v", got, c.want)
 			}

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,13 +20,13 @@ import (
 
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 const (
 	// StagingPrefix begins the name of each run's staging directory.
-	StagingPrefix = move.TempPrefix
+	StagingPrefix = deliver.TempPrefix
 	// lockName is the file in a staging directory that its run keeps locked.
 	lockName = "lock"
 	// maxCreateAttempts limits how often a new staging directory may be lost to the cleanup of runs that start concurrently.
@@ -61,13 +62,12 @@ type Dir struct {
 	clearing    errgroup.Group
 	owners
 
-	replacedOnlyCopies, replacedEdits *move.Aside
+	files *deliver.Dir
 }
 
 // New returns the output directory at a path. It changes nothing on disk.
 func New(path string) *Dir {
-	d := &Dir{path: path, owners: newOwners(path), spares: make(chan int, maxSpares),
-		replacedOnlyCopies: move.NewAside(path, move.OnlyCopies), replacedEdits: move.NewAside(path, move.Edited)}
+	d := &Dir{path: path, owners: newOwners(path), spares: make(chan int, maxSpares), files: deliver.New(deliver.Host, path)}
 	d.clearing.SetLimit(netfs.Concurrency)
 	return d
 }
@@ -239,12 +239,16 @@ func (d *Dir) recycle(partition int) bool {
 // Discard removes what a failed partition has written. Close reports what it cannot remove.
 func (d *Dir) Discard(partition int) { _ = d.rescuer.discard(partition) }
 
-// WriteFile writes a file of the run itself, such as the table of results. It appears only once it is complete.
-func (d *Dir) WriteFile(name string, write func(*os.File) error) error {
-	if err := d.writeHidden(name, write); err != nil {
+// WriteFile writes a file of the run itself, such as the table of results. It appears only once it is complete. Its Staged is set here.
+func (d *Dir) WriteFile(c deliver.Change, content []byte) error {
+	c.Staged = join(d.staging, c.Name)
+	if err := os.WriteFile(c.Staged, content, 0o666); err != nil {
 		return err
 	}
-	return os.Rename(join(d.staging, name), d.Path(name))
+	if err := deliver.KeepPrivate(deliver.Host, d.Path(c.Name), c.Staged); err != nil {
+		return err
+	}
+	return d.files.Apply(c)
 }
 
 func (d *Dir) writeHidden(name string, write func(*os.File) error) error {
@@ -255,10 +259,36 @@ func (d *Dir) writeHidden(name string, write func(*os.File) error) error {
 	return errors.Join(write(f), f.Close())
 }
 
+// KeepVersion keeps a content that a file of the run has had.
+func (d *Dir) KeepVersion(name string, why deliver.Reason, content []byte) error {
+	path, err := d.files.Reserve(name, why)
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile(path, content, 0o666), deliver.KeepPrivate(deliver.Host, d.Path(name), path))
+}
+
 // join joins paths without cleaning them: link/.. is not the directory that contains the link.
 func join(dir, name string) string {
 	if name == "" || name == "." {
 		return dir
 	}
 	return strings.TrimSuffix(dir, "/") + "/" + name
+}
+
+// listDirs returns the sorted directories within a parent whose names have a prefix.
+func listDirs(parent, prefix string) (paths []string) {
+	f, err := os.Open(parent)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	entries, _ := f.ReadDir(-1) // the next run finds the others
+	for _, e := range entries {
+		if e.IsDir() && strings.HasPrefix(e.Name(), prefix) {
+			paths = append(paths, strings.TrimPrefix(join(parent, e.Name()), "./"))
+		}
+	}
+	slices.Sort(paths)
+	return paths
 }

@@ -4,7 +4,7 @@ import (
 	"os"
 	"path"
 
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // ownerWrite is the permission that a move needs in its directory.
@@ -14,8 +14,8 @@ const ownerWrite = 0o200
 func (c *commit) unlock() (restore func()) {
 	var restores []func()
 	settled := map[string]bool{".": true}
-	for _, name := range c.moves {
-		dir := path.Dir(name)
+	for _, move := range c.moves {
+		dir := path.Dir(move.Name)
 		if settled[dir] {
 			continue
 		}
@@ -23,9 +23,9 @@ func (c *commit) unlock() (restore func()) {
 		switch {
 		case err != nil, info.Mode()&ownerWrite != 0:
 			settled[dir] = true
-		case c.needsNoPermission(name):
+		case c.needsNoPermission(move.Name):
 			settled[dir] = true
-			restores = append(restores, move.Unlock(c.dir.Path(dir)))
+			restores = append(restores, deliver.Unlock(c.dir.Path(dir)))
 		}
 	}
 	return func() {

@@ -7,7 +7,6 @@ import (
 	"os"
 
 	"github.com/sheaf-run/agent/internal/filelock"
-	"github.com/sheaf-run/agent/userfiles/move"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -44,7 +43,7 @@ func (f Foreign) Lock() string { return join(f.Path, lockName) }
 // Recover removes the staging directories of runs that have died, and returns the items that it moved back. What it cannot remove is left
 // to the next run.
 func Recover(dir string) (restored []string, foreign []Foreign) {
-	for _, path := range move.ListAside(dir, StagingPrefix) {
+	for _, path := range listDirs(dir, StagingPrefix) {
 		entries, _ := os.ReadDir(path) // then it cannot be locked either
 		_, err := os.Lstat(join(path, lockName))
 		isDeclaredDead := errors.Is(err, fs.ErrNotExist) && len(entries) > 0 // a run creates its lock first

@@ -2,12 +2,9 @@ package outdir
 
 import (
 	"os"
-	"slices"
 
-	"github.com/sheaf-run/agent/internal/inode"
-	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/resume/onlycopy"
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/removals"
 )
 
@@ -42,69 +39,59 @@ func (c *commit) isOutputLink(name string) bool {
 	return !isTaken && isRecorded && !isEdited
 }
 
-// protect moves the files aside that the commit must not destroy, and marks the new ones if they are only copies. Both precede the
-// commit, so a kill leaves no only copy without its mark.
-func (c *commit) protect() error {
+// protect judges which files the commit must keep, and marks the new ones if they are only copies. That precedes the moves, so a kill
+// leaves no only copy without its mark. It returns the names whose marks are obsolete after the moves.
+func (c *commit) protect() (unmarked []string, err error) {
 	d := c.dir
 	consumed, err := d.hasConsumed(c.partition, c.root, c.files, c.inspection)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	slices.Sort(c.replaced)
+	replaced := map[string]*deliver.Change{}
+	for i, move := range c.moves {
+		if move.Seen != nil && move.Seen.Mode().IsRegular() {
+			replaced[move.Name] = &c.moves[i]
+		}
+	}
 	for _, name := range c.files {
-		_, exists := slices.BinarySearch(c.replaced, name)
-		isRecorded, isEdited := false, false
-		if exists {
-			isRecorded, isEdited = c.find(name)
+		var keep deliver.Reason
+		if move := replaced[name]; move != nil {
+			keep = c.whyKeep(name, consumed)
+			if err := deliver.KeepPrivate(deliver.Host, d.Path(name), move.Staged); err != nil {
+				return nil, err
+			}
+			if keep != "" && deliver.SameContent(d.Path(name), move.Staged) {
+				continue
+			}
+			move.Keep = keep
 		}
 		isOnlyCopy := d.Guard.OnlyCopies.Has(name)
-		if exists {
-			keepPrivate(d.Path(name), join(c.root, name))
-		}
-		var destination *move.Aside
-		switch {
-		case !exists:
-		case isOnlyCopy, consumed, d.KeepReplaced: // if this task has consumed a file, so has most likely an earlier one without a mark
-			destination = d.replacedOnlyCopies
-		case c.linkedOut[name] && !isRecorded: // it may be an input
-			destination = d.replacedOnlyCopies
-		case isEdited, !isRecorded && d.Guard.FindOutput != nil:
-			destination = d.replacedEdits
-		}
-		if destination != nil && move.SameContent(d.Path(name), join(c.root, name)) {
-			continue
-		}
-		if destination != nil || isOnlyCopy {
+		if keep != "" || isOnlyCopy {
 			d.Guard.Removals.Add(removals.Displaced, d.Path(name))
 		}
-		if destination != nil {
-			if err := destination.Move(d.Path(name), name); err != nil {
-				return err
-			}
-		}
 		if isOnlyCopy && !consumed {
-			d.Guard.OnlyCopies.Remove(name)
+			unmarked = append(unmarked, name)
 		}
 	}
 	if consumed {
 		d.Guard.OnlyCopies.Add(c.files...)
 	}
-	return nil
+	return unmarked, nil
 }
 
-// keepPrivate takes the permissions from a new file that the group and others did not have for the one that it replaces.
-func keepPrivate(old, staged string) {
-	const shared = 0o066
-	before, err := netfs.Lstat(old)
-	if err != nil {
-		return
+// whyKeep judges an existing regular file. If this task has consumed a file, so has most likely an earlier one that has left no mark.
+func (c *commit) whyKeep(name string, consumed bool) deliver.Reason {
+	d := c.dir
+	switch isRecorded, isEdited := c.find(name); {
+	case d.Guard.OnlyCopies.Has(name), consumed, d.KeepReplaced:
+		return deliver.OnlyCopy
+	case c.linkedOut[name] && !isRecorded: // it may be an input
+		return deliver.OnlyCopy
+	case isEdited, !isRecorded && d.Guard.FindOutput != nil:
+		return deliver.Edited
 	}
-	denied := ^before.Mode().Perm() & shared
-	denied |= denied & 0o044 >> 2 // who may not read may not execute
-	if now, err := os.Lstat(staged); err == nil && now.Mode().IsRegular() && now.Mode()&denied != 0 && inode.Of(now).Links <= 1 {
-		_ = os.Chmod(staged, now.Mode()&^denied) // some file systems have no modes; a further link may be an input
-	}
+	return ""
 }
 
-// ReportEdited returns the warning about the edited or foreign files that this run has moved aside, if any.
-func (d *Dir) ReportEdited() []string { return d.replacedEdits.Report() }
+// ReportKept returns the warnings about the files that this run has moved aside.
+func (d *Dir) ReportKept() []string { return d.files.Report() }

@@ -15,8 +15,7 @@ import (
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/sheaf/lazy"
-	"github.com/sheaf-run/agent/sheaf/workdir"
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
@@ -96,15 +95,14 @@ func (r *rescuer) rescue(root string, partition int) error {
 	return err
 }
 
-// keep moves the directory of an attempt aside, and returns its new path.
+// keep moves the directory of an attempt aside, and returns its new path. That is closed, since its files may come from private ones.
 func (r *rescuer) keep(root string) (string, error) {
-	parent, base := filepath.Split(r.staging)
-	dir := parent + workdir.KeptPrefix + strings.TrimPrefix(base, StagingPrefix)
-	if err := move.CreateAside(dir, 0o700); err != nil {
+	kept, err := r.reserve(strings.TrimSuffix(filepath.Base(root), TaskSuffix), deliver.Unfinished)
+	if err != nil {
 		return root, err
 	}
-	kept := move.FreePath(join(dir, strings.TrimSuffix(filepath.Base(root), TaskSuffix)))
-	return kept, move.Rename(root, kept)
+	_ = os.Chmod(root, 0o700) // it may be another user's
+	return kept, deliver.Move(root, kept)
 }
 
 // dropRestored removes the paths that have moved back, alone or with their directory. Others may have new content by now.
@@ -126,7 +124,7 @@ func dropRestored(gone map[string]identity, restored []string) {
 
 // moveBack moves a file to where a task has taken it from, unless something with content is there now.
 func moveBack(from, to string) bool {
-	return isConsumed(to, identity{}) && move.Rename(from, to) == nil
+	return isConsumed(to, identity{}) && deliver.Move(from, to) == nil
 }
 
 // discard removes the staging directory of a partition.
@@ -200,6 +198,3 @@ func (d *Dir) Restored() []string {
 	defer d.rescuer.mu.Unlock()
 	return slices.Clone(d.rescuer.restored)
 }
-
-// Kept returns the directories in which any run has kept the outputs of unfinished tasks.
-func Kept(dir string) []string { return move.ListAside(dir, workdir.KeptPrefix) }

@@ -4,8 +4,16 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 )
+
+// keptDirs returns the paths that match a pattern below the directory of any command.
+func keptDirs(out, pattern string) []string {
+	paths, _ := filepath.Glob(out + "/.sheaf-kept-files/*" + pattern)
+	return paths
+}
 
 // TestRescueFromSharedAttempts: on a shared file system, each attempt has a directory of its own until the run ends.
 func TestRescueFromSharedAttempts(t *testing.T) {
@@ -32,7 +40,8 @@ func TestRescueFromSharedAttempts(t *testing.T) {
 	if restored := d.Restored(); len(restored) != 2 {
 		t.Errorf("got %q restored, want a and b", restored)
 	}
-	if kept := Kept("out"); len(kept) != 1 || !maps.Equal(tree(t, kept[0]), map[string]string{".gitignore": "*", "attempt-2-3/c": "3"}) {
+	kept := keptDirs("out", "/attempt-*")
+	if len(kept) != 1 || !strings.HasSuffix(kept[0], "/attempt-2-3") || !maps.Equal(tree(t, kept[0]), map[string]string{"c": "3"}) {
 		t.Errorf("got %q kept, want one directory with only c", kept)
 	}
 }

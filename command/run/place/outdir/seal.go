@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/rmtree"
-	"github.com/sheaf-run/agent/userfiles/move"
 )
 
 // unsentPrefix begins the name of a directory with the files of tasks that have consumed their items. It outlasts its run.
@@ -123,7 +122,7 @@ func (s Sealed) Remove() {
 
 // UnsentDirs returns the directories with the files that runs which have ended did not upload. It must follow [Recover].
 func UnsentDirs(dir string) (dirs []string) {
-	for _, path := range move.ListAside(dir, unsentPrefix) {
+	for _, path := range listDirs(dir, unsentPrefix) {
 		staging := join(dir, StagingPrefix+strings.TrimPrefix(filepath.Base(path), unsentPrefix))
 		if _, err := os.Lstat(staging); err != nil && os.Remove(path) != nil { // unless it is empty
 			dirs = append(dirs, path)
@@ -134,7 +133,7 @@ func UnsentDirs(dir string) (dirs []string) {
 
 // Unsent returns the files of each task in a directory of UnsentDirs.
 func Unsent(dir string) (tasks []Sealed, err error) {
-	for _, root := range move.ListAside(dir, "") {
+	for _, root := range listDirs(dir, "") {
 		s, err := readSealed(filepath.Clean(root))
 		if err != nil {
 			return nil, err

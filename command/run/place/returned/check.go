@@ -14,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // taskCheck checks the files of one task, before any of them is moved.
@@ -68,6 +69,8 @@ func (c *taskCheck) check(f *File) (needsMove bool, err error) {
 			return false, &KeptError{f.Path, reason}
 		}
 		c.written[f.destination] = f.Path
+		f.seen, _ = os.Lstat(c.tree.Local(f.destination)) // checkDestination reports an error
+		f.writesThrough = f.Staged != "" && !f.Replaced && f.seen != nil && f.seen.Mode().IsRegular()
 	}
 	if needsMove, err = c.checkDestination(f); !needsMove || f.Staged == "" {
 		return needsMove, err
@@ -129,7 +132,6 @@ func (c *taskCheck) checkDestination(f *File) (needsMove bool, err error) {
 	info, err := os.Lstat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		f.isNew = true
 		if !f.isDir() && c.saw(f.Path) {
 			r.Notes.restored.Add(f.Path)
 		}
@@ -202,7 +204,7 @@ func (c *taskCheck) checkJournals(p string) error {
 		if strings.HasSuffix(p, "wal") && t.Changed(database) {
 			return &KeptError{database, ChangedReason}
 		}
-		if err := c.receiver.CheckClosed(database); err != nil {
+		if err := c.receiver.checkClosed(database); err != nil {
 			return err
 		}
 	}
@@ -217,9 +219,28 @@ func (c *taskCheck) checkJournals(p string) error {
 		case t.Changed(journal):
 			return &KeptError{journal, ChangedReason}
 		}
-		if err := c.receiver.CheckClosed(journal); err != nil {
+		if err := c.receiver.checkClosed(journal); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// checkClosed returns an error if a process of this machine may be writing to a file.
+func (r *Receiver) checkClosed(p string) error {
+	if reason := r.whyOpen(p); reason != "" {
+		return &KeptError{p, reason}
+	}
+	return nil
+}
+
+// whyOpen returns the reason of a KeptError if the file at p may have a writer, or "". It does not follow a link.
+func (r *Receiver) whyOpen(p string) string {
+	if conflict, ok := errors.AsType[*deliver.ConflictError](r.files.CheckClosed(p)); ok {
+		return describeConflict(conflict)
+	}
+	if info, err := os.Lstat(r.tree.Local(p)); err == nil && info.Mode().IsRegular() && r.tree.IsStream(info) {
+		return openReason
+	}
+	return ""
 }

@@ -1,6 +1,10 @@
 package returned
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/sheaf-run/agent/userfiles/deliver"
+)
 
 // ConflictError means that two partitions have returned different content for one path.
 type ConflictError struct {
@@ -28,3 +32,23 @@ const (
 	openReason         = "a process on this machine has it open for writing, and would lose what it writes; close it first, " +
 		"or let tasks write to another file"
 )
+
+func describeConflict(e *deliver.ConflictError) string {
+	switch {
+	case e.Index != "":
+		return fmt.Sprintf("%q shows that the database may be open; close it, or remove that file if no process has it open", e.Index)
+	case e.Reason == deliver.Open:
+		return openReason
+	}
+	return ChangedReason
+}
+
+// explain returns the error for a conflict that has arisen since some files were checked.
+func explain(e *deliver.ConflictError, files []File) error {
+	for _, f := range files {
+		if f.destination == e.Name && f.seen == nil {
+			return &KeptError{f.Path, TakenReason}
+		}
+	}
+	return &KeptError{e.Name, describeConflict(e)}
+}

@@ -11,7 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/job/project"
-	"github.com/sheaf-run/agent/userfiles/move"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // File is a file, link or empty directory that a task has created or changed.
@@ -25,8 +25,10 @@ type File struct {
 	Modified int64 // of the link, in nanoseconds since 1970; 0 is now
 	Replaced bool  // the task has put it in the place of the file that it found, instead of writing to that
 
-	destination string // Path with the links of this machine resolved; Check sets it
-	isNew       bool   // Check has found nothing at Path
+	// Check sets these for files and links.
+	destination   string      // Path with the links of this machine resolved
+	seen          fs.FileInfo // what is there, or nil
+	writesThrough bool        // the task has written to that
 }
 
 func (f File) isDir() bool { return f.Staged == "" && f.Link == "" }
@@ -39,10 +41,10 @@ func (f File) equals(name string) bool {
 		target, _ := os.Readlink(name) // "" for other files
 		return target == f.Link
 	}
-	return f.SHA256 != "" && move.Digest(name) == f.SHA256
+	return f.SHA256 != "" && deliver.Digest(name) == f.SHA256
 }
 
-// Place creates the file, link or directory under a name of this machine.
+// Place creates the file, link or directory under an unused name of this machine.
 func (f File) Place(name string) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o777); err != nil {
 		return err
@@ -51,9 +53,10 @@ func (f File) Place(name string) error {
 	case f.isDir():
 		return os.MkdirAll(name, cmp.Or(f.Mode, 0o777)|0o700) // the owner needs access to move files there
 	case f.Link != "":
-		return move.Symlink(f.Link, name, f.Modified)
+		defer deliver.SetLinkTime(name, f.Modified)
+		return os.Symlink(f.Link, name)
 	}
-	return move.Rename(f.Staged, name)
+	return deliver.Move(f.Staged, name)
 }
 
 // Task is the partition that returns files.

@@ -30,7 +30,7 @@ func (n *Notes) AddKept(p string) {
 // Warnings describes the files that were not moved into place although their partitions have succeeded, or that were replaced unseen.
 func (r *Receiver) Warnings() []string {
 	n := &r.Notes
-	list := n.merged.AppendTo(nil, "several tasks returned the same content for %s, and you have it once\n"+
+	list := n.merged.AppendTo(r.files.Report(), "several tasks returned the same content for %s, and you have it once\n"+
 		"no task sees what another one appends: "+phrase.RemedyPrintOrWrite+" for each item")
 	list = n.unseen.AppendTo(list, "tasks did not see %s, and returned the content that you already have\n"+
 		"if they append to these files, send them with -with PATH")

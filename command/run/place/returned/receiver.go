@@ -1,13 +1,13 @@
 package returned
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -15,8 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/sheaf"
-	"github.com/sheaf-run/agent/userfiles/move"
-	"github.com/sheaf-run/agent/userfiles/openfiles"
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // Receiver moves returned files into place. Its methods must not be called concurrently.
@@ -32,7 +31,7 @@ type Receiver struct {
 	origins      map[xxh3.Uint128]origin // by the hash of the path
 	behind       map[string]bool         // whether a directory stayed behind as a whole, because of its kind
 	sharedBySize map[int64][]string      // the writable files that tasks get read-only; nil before the first use
-	writers      openfiles.Writers
+	files        *deliver.Dir
 }
 
 // origin is the partition that has returned a path, and a hash of the content.
@@ -48,6 +47,7 @@ func NewReceiver(tree *project.Tree, onReturn func(name string)) *Receiver {
 		Notes: Notes{kept: map[string]bool{}},
 		Dirs:  Dirs{locked: map[string]fs.FileMode{}, times: map[string]time.Time{}},
 		tree:  tree, onReturn: onReturn, origins: map[xxh3.Uint128]origin{}, behind: map[string]bool{},
+		files: deliver.New(deliver.Host, tree.Local(".")),
 	}
 	for p := range tree.Entries() {
 		for dir := path.Dir(p); !project.IsAncestor(dir); dir = path.Dir(dir) {
@@ -70,23 +70,106 @@ func (r *Receiver) NoteResult(name string) {
 
 // Move moves the files that Check has returned into place.
 func (r *Receiver) Move(task Task, files []File) error {
-	for _, f := range files {
-		if err := r.moveFile(task, f); err != nil {
-			return err
+	for group := range deliver.Groups(files, func(f File) string { return f.destination }) {
+		var err error
+		if f := group[0]; f.isDir() {
+			err = r.makeDir(f)
+		} else {
+			err = r.moveFiles(task, group)
+		}
+		if conflict, ok := errors.AsType[*deliver.ConflictError](err); ok {
+			return explain(conflict, group)
+		} else if err != nil {
+			return fmt.Errorf("move %q into place: %w", group[0].Path, err)
 		}
 	}
 	return nil
 }
 
-func (r *Receiver) moveFile(task Task, f File) error {
+func (r *Receiver) makeDir(f File) error {
+	if err := f.Place(r.tree.Local(f.Path)); err != nil {
+		return err
+	}
+	r.onReturn(r.tree.Local(f.Path))
+	return nil
+}
+
+// moveFiles moves a file or link, with the journals that its task has written or deleted.
+func (r *Receiver) moveFiles(task Task, files []File) error {
+	first := files[0]
+	if first.writesThrough { // as in a task, that needs no permission for the directory, and does not change its time
+		dir := filepath.Dir(r.tree.Local(first.destination))
+		defer deliver.Unlock(dir)()
+		if info, err := os.Stat(dir); err == nil {
+			defer func() { _ = os.Chtimes(dir, time.Time{}, info.ModTime()) }() // only its owner can
+		}
+	}
+	deleted := r.deletedJournals(task, first.Path)
+	changes := slices.Clone(deleted)
+	var notes []func()
+	for _, f := range files {
+		notes = append(notes, r.noteMove(task, f))
+		if r.isInPlace(f) {
+			continue
+		}
+		c, err := r.stage(f)
+		if err != nil {
+			return err
+		}
+		if f.Link != "" {
+			defer os.Remove(c.Staged) // it is gone after the move
+		}
+		changes = append(changes, c)
+	}
+	if err := r.files.Check(changes...); err != nil {
+		return err
+	}
+	if err := r.files.Apply(changes...); err != nil {
+		return err
+	}
+	for _, c := range deleted {
+		r.onReturn(r.tree.Local(c.Name))
+	}
+	for _, note := range notes {
+		note()
+	}
+	return nil
+}
+
+// isInPlace reports whether a file needs no move: a new link would change the time of its directory, and two names may be one file.
+func (r *Receiver) isInPlace(f File) bool {
+	name := r.tree.Local(f.destination)
+	return (f.Link != "" && f.Modified != 0 || f.seen == nil) && f.equals(name)
+}
+
+// stage returns the change for a file or link. As in a task, a file keeps its permissions unless the task has changed them.
+func (r *Receiver) stage(f File) (c deliver.Change, err error) {
+	name := r.tree.Local(f.destination)
+	c = deliver.Change{Name: f.destination, Staged: f.Staged, Seen: f.seen}
+	if err := os.MkdirAll(filepath.Dir(name), 0o777); err != nil {
+		return c, err
+	}
+	if f.Link != "" {
+		c.Staged, err = deliver.StageLink(f.Link, name)
+		return c, err
+	}
+	if old, statErr := os.Stat(name); statErr == nil {
+		mode := f.Mode
+		if mode == r.tree.StartMode(f.Path, old) {
+			mode = old.Mode().Perm()
+		}
+		err = os.Chmod(f.Staged, mode)
+	}
+	return c, err
+}
+
+// noteMove looks at what a file is about to replace, and returns the function that records its arrival.
+func (r *Receiver) noteMove(task Task, f File) func() {
 	t := r.tree
-	name, written := t.Local(f.Path), t.Local(cmp.Or(f.destination, f.Path))
+	name := t.Local(f.Path)
 	_, sent := t.Entry(f.Path)
 	isResult, author := !sent, task.Author
-	if before, err := os.Lstat(name); err == nil && !f.isDir() {
-		if f.isNew && !f.equals(name) {
-			return &KeptError{f.Path, TakenReason}
-		}
+	if before, err := os.Lstat(name); err == nil {
 		if sent {
 			_, isResult = t.History.Find(f.Path, before)
 		}
@@ -96,70 +179,32 @@ func (r *Receiver) moveFile(task Task, f File) error {
 			r.Notes.rewritten.Add(f.Path)
 		}
 	}
-	if f.Staged != "" && !f.Replaced && hasOtherNames(written) {
+	if f.writesThrough && inode.Of(f.seen).Links > 1 {
 		r.Notes.unlinked.Add(f.Path)
 	}
-	if err := r.replace(f); err != nil {
-		return fmt.Errorf("move %q into place: %w", f.Path, err)
-	}
-	r.onReturn(written)
-	if f.isDir() {
-		return nil
-	}
-	o := origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}
-	r.origins[xxh3.HashString128(f.Path)] = o
-	r.origins[xxh3.HashString128(f.destination)] = o
-	if after, err := os.Lstat(name); err == nil && isResult {
-		t.History.Add(f.Path, after, author)
-	}
-	return r.removeJournals(task, f.Path) // before another move can fail
-}
-
-func hasOtherNames(name string) bool {
-	info, err := os.Lstat(name)
-	return err == nil && inode.Of(info).Links > 1
-}
-
-// replace is Place for a path that may exist. As in a task, a file keeps its permissions, and is written through a link unless the task
-// has replaced that.
-func (r *Receiver) replace(f File) error {
-	name := r.tree.Local(f.Path)
-	old, err := os.Stat(name)
-	if f.Staged == "" || err != nil {
-		return f.Place(name)
-	}
-	if !f.Replaced {
-		if name, err = filepath.EvalSymlinks(name); err != nil {
-			return err
+	return func() {
+		if f.Link != "" {
+			deliver.SetLinkTime(t.Local(f.destination), f.Modified)
 		}
-		// A write needs no permission for the directory, and does not change its time.
-		dir := filepath.Dir(name)
-		defer move.Unlock(dir)()
-		if info, err := os.Stat(dir); err == nil {
-			defer func() { _ = os.Chtimes(dir, time.Time{}, info.ModTime()) }() // only its owner can
+		r.onReturn(t.Local(f.destination))
+		o := origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}
+		r.origins[xxh3.HashString128(f.Path)] = o
+		r.origins[xxh3.HashString128(f.destination)] = o
+		if after, err := os.Lstat(name); err == nil && isResult {
+			t.History.Add(f.Path, after, author)
 		}
 	}
-	mode := f.Mode
-	if mode == r.tree.StartMode(f.Path, old) {
-		mode = old.Mode().Perm()
-	}
-	if err := os.Chmod(f.Staged, mode); err != nil {
-		return err
-	}
-	return f.Place(name)
 }
 
-// removeJournals removes the journals of a moved database that its task has deleted.
-func (r *Receiver) removeJournals(task Task, database string) error {
+// deletedJournals returns the removals of the journals that a task has deleted from a database.
+func (r *Receiver) deletedJournals(task Task, database string) (changes []deliver.Change) {
 	for _, p := range task.DeletedJournals {
-		_, sent := r.tree.Entry(p)
-		if !sent || sheaf.JournalOf(p) != database || r.tree.Changed(p) {
+		if _, sent := r.tree.Entry(p); !sent || sheaf.JournalOf(p) != database {
 			continue
 		}
-		if err := os.Remove(r.tree.Local(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove the old journal of a returned database: %w", err)
+		if seen, err := os.Lstat(r.tree.Local(p)); err == nil && !r.tree.Changed(p) {
+			changes = append(changes, deliver.Change{Name: r.tree.Resolve(p, true), Seen: seen})
 		}
-		r.onReturn(r.tree.Local(p))
 	}
-	return nil
+	return changes
 }

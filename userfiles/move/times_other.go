@@ -1,5 +1,0 @@
-//go:build !unix
-
-package move
-
-func setLinkTime(string, int64) {}
