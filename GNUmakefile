@@ -99,9 +99,9 @@ test-system: system-tools ## test jobs, the page, containers, faults, regions, S
 	@$(AS_ROOT) SHEAF_TEST_RELEASES=last $(RUN_TESTS) "$(SUITE_FLAGS) $(call skip_slow,system)" "$(SHARING_SUITES)" \
 	  "$(SUITE_FLAGS) $(call skip_slow,system)" "$(PAGE_SUITE)"
 
-test-launchers: system-tools ## run the README's job with Podman and Apptainer; needs micromamba, and uses sudo
+test-launchers: system-tools ## run the README's job and the table of residues with Podman and Apptainer; needs micromamba, and uses sudo
 	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS='podman apptainer' e2e/pools/with-conda apptainer 'apptainer podman' \
-	  $(RUN_TESTS) "$(SUITE_FLAGS) -run TestLaunchers//thumbnails" ./e2e/containers
+	  $(RUN_TESTS) "$(SUITE_FLAGS) -run TestLaunchers//(thumbnails|residue)" ./e2e/containers
 
 test-consensus: system-tools ## test server/consensus with the race detector
 	@env CGO_ENABLED=1 $(TEST_ENV) $(RUN_TESTS) -race ./server/consensus

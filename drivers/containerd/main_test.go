@@ -115,7 +115,7 @@ func TestConformance(t *testing.T) {
 // TestPooledConformance: a program finds the same in a pooled container as in a separate one.
 func TestPooledConformance(t *testing.T) {
 	s := subject(t)
-	s.Share, s.Short = "a task", 0
+	s.Share, s.Short, s.Can.Pool = "a task", 0, true
 	drivertest.Run(t, s)
 }
 

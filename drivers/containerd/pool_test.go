@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -156,36 +155,6 @@ func TestPooledConfinement(t *testing.T) {
 	}
 }
 
-// hostilePrograms lists programs that try to leave something for their successors, and whether their container may be
-// used again.
-var hostilePrograms = []struct {
-	name, script string
-	reused       bool
-}{
-	{"files in memory", `for d in /tmp /run /dev/shm; do echo x > $d/x; mkdir $d/d; busybox chmod 700 $d/d; done; ln -s /etc /tmp/etc`,
-		true},
-	{"permissions of its directories", `busybox chmod 700 /tmp /run /dev/shm`, true},
-	{"a process", `sleep 1000 &`, false},
-	{"a process that got away", `busybox setsid sh -c 'trap "" TERM HUP; sleep 1000' >/dev/null 2>&1 &`, false},
-	{"a process that holds its files", `cd /out; busybox setsid sleep 1000 > /out/held &`, false},
-	{"shared memory", `program leave shm`, false},
-	{"semaphores", `program leave sem`, false},
-	{"a message queue", `program leave msg`, false},
-	{"a POSIX message queue", `program leave queue`, false},
-	{"a connection", `program leave connection`, false},
-	{"flags of its output", `program leave nonblocking`, true},
-	{"its supervisor attacked", `test -z "$(program attack | grep -vE 'kill|quit|stop|segv')"`, true}, // signals do nothing
-	{"its supervisor attacked by its own user", `program attack 2147483647`, false},
-	{"a killed supervisor", `kill -9 1; true`, true},
-	{"a fork bomb", `f() { f | f & }; f; sleep 0.2; exit 1`, false},
-	{"too much memory", `head -c 200m /dev/zero | tail > /dev/null`, false},
-	{"too much memory in files", `head -c 200m /dev/zero > /tmp/big`, false},
-	{"links out of its output", `ln -s / /out/root; ln -s /etc/passwd /out/passwd; ln -s ../../../../etc /out/up`, true},
-	{"an input that is written", `echo x > /in/a; rm -rf /in/a /in; true`, true},
-	{"its supervisor's settings", `echo 1000 > /proc/1/oom_score_adj; echo 0 > /proc/1/coredump_filter; true`, true},
-	{"limits", `ulimit -n 5; ulimit -f 1; umask 777; cd /proc`, true},
-}
-
 // TestPooledSupervisorUser: a program that becomes the supervisor's user gains no access to the supervisor.
 func TestPooledSupervisorUser(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busyboxWithProgram(t))
@@ -197,57 +166,18 @@ func TestPooledSupervisorUser(t *testing.T) {
 	wantExit(t, n.session.Run(n.pooled("exit 5")), 5)
 }
 
-// TestPooledHostilePrograms: whatever a program does, the next one finds the container as new, in its files, processes,
-// directories and limits, and sees only its own files.
-func TestPooledHostilePrograms(t *testing.T) {
+// TestPooledContainerIsReset: this driver keeps a container after some residues for which drivertest also allows a new one.
+func TestPooledContainerIsReset(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busyboxWithProgram(t))
-	in, out := t.TempDir(), t.TempDir()
-	if err := os.WriteFile(filepath.Join(in, "a"), []byte("input"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	var count atomic.Int64
-	withMounts := func(script string) *driverpb.Start {
-		start := n.pooled(script)
-		dir := filepath.Join(out, fmt.Sprint(count.Add(1)))
-		if err := os.Mkdir(dir, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		start.Mounts = []*driverpb.Mount{{Source: in, Target: "/in", ReadOnly: true}, {Source: dir, Target: "/out"}}
-		return start
-	}
-	inspectScript := `ls -lnd /tmp /run /dev/shm | cut -c 1-10
-		ls -A /tmp /run /dev/shm /out
-		cat /in/a; echo; ulimit -n; ulimit -f; umask; pwd; tail -n +2 /proc/sysvipc/shm
-		set -- /proc/[0-9]*; echo $#; cat /proc/self/oom_score_adj /proc/self/coredump_filter
-		echo y > /out/y && echo z > /tmp/z && cat /out/y`
-	first := n.session.Run(withMounts(inspectScript))
-	wantExit(t, first, 0)
-	for _, h := range hostilePrograms {
-		t.Run(h.name, func(t *testing.T) {
-			n.session.On(t)
-			wantExit(t, n.session.Run(withMounts(inspectScript)), 0)
-			before := pooledContainers(n)
-			r := n.session.Run(withMounts(h.script))
-			if x := r.Exited; x.GetNotStarted() || h.reused && x.GetExitCode() != 0 {
-				t.Errorf("got %v, stdout %q, stderr %q, want it to start, and to succeed if the container is reused", x, r.Stdout, r.Stderr)
-			}
-			after := n.session.Run(withMounts(inspectScript))
-			now := pooledContainers(n)
-			wantExit(t, after, 0)
-			if string(after.Stdout) != string(first.Stdout) {
-				t.Errorf("next program: got\n%s\nwant\n%s", after.Stdout, first.Stdout)
-			}
-			if created := slices.ContainsFunc(now, func(id string) bool { return !slices.Contains(before, id) }); created == h.reused {
-				t.Errorf("another container: %v, want %v; it exited %v, stderr %q", created, !h.reused, r.Exited, r.Stderr)
-			}
-		})
-	}
-	n.session.On(t)
-	if got, err := os.ReadFile(filepath.Join(in, "a")); err != nil || string(got) != "input" {
-		t.Errorf("got input %q, %v, want it unchanged", got, err)
-	}
-	if files, err := os.ReadDir(in); err != nil || len(files) != 1 {
-		t.Errorf("got input files %v, %v, want one", files, err)
+	wantExit(t, n.session.Run(n.pooled("true")), 0)
+	before := pooledContainers(n)
+	wantExit(t, n.session.Run(n.pooled(`set -e
+		for d in /tmp /run /dev/shm; do echo x > $d/x; mkdir $d/d; busybox chmod 700 $d/d $d; done
+		echo 1000 > /proc/1/oom_score_adj || true; echo 0 > /proc/1/coredump_filter || true
+		test -z "$(program attack | grep -vE 'kill|quit|stop|segv')" # signals do nothing`)), 0)
+	wantExit(t, n.session.Run(n.pooled("true")), 0)
+	if now := pooledContainers(n); !slices.Equal(now, before) {
+		t.Errorf("got pooled containers %q, want %q", now, before)
 	}
 }
 

@@ -99,7 +99,7 @@ func TestConformance(t *testing.T) {
 			"no reference":         config(t, "UPPER CASE"),
 			"a relative host path": fmt.Appendf(nil, `{"image":%q,"host_paths":["data"]}`, image),
 		},
-		Can:   drivertest.Capabilities{Program: true, Signals: true, Mounts: true, WorkDir: true, NoSymlinks: true},
+		Can:   drivertest.Capabilities{Program: true, Signals: true, Mounts: true, WorkDir: true, NoSymlinks: true, Pool: true},
 		Short: 40,
 		Env:   []string{"HOME"},
 	})

@@ -55,4 +55,7 @@ type Capabilities struct {
 	Survive bool // an execution outlives the driver's process and Recover re-attaches to it
 
 	NoSymlinks bool // a mount with no_symlinks is rejected if the path of its source has a link
+
+	// Pool: executions with the same Share reuse a Linux container, which has mounts and its own PID, IPC and network namespaces.
+	Pool bool
 }

@@ -1,6 +1,7 @@
 package drivertest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -39,12 +40,7 @@ type check struct {
 // Run runs the suite on a driver. Each check is a subtest. Checks that need a capability which the driver
 // lacks do not run.
 func Run(t *testing.T, s Subject) {
-	if s.Short == 0 {
-		s.Short = defaultShort
-	}
-	if s.Memory == 0 {
-		s.Memory = defaultMemory
-	}
+	s = s.withDefaults()
 	b := open(t, s, t.TempDir())
 	for _, c := range checks() {
 		if c.needs != nil && !c.needs(s.Can) {
@@ -67,6 +63,14 @@ func Run(t *testing.T, s Subject) {
 	if s.Can.Survive {
 		t.Run("recover re-attaches to known executions and stops the rest", func(t *testing.T) { testRecover(t, s) })
 	}
+	if s.Can.Pool {
+		t.Run("a pooled container is as new", func(t *testing.T) { RunPool(t, s) })
+	}
+}
+
+func (s Subject) withDefaults() Subject {
+	s.Short, s.Memory = cmp.Or(s.Short, defaultShort), cmp.Or(s.Memory, defaultMemory)
+	return s
 }
 
 // silentTB ignores failures between two subtests, so that a late event does not fail a finished one.

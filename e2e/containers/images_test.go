@@ -73,9 +73,6 @@ func pushImages(t *testing.T) {
 	push(t, "box", containerdtest.Build(t, box(t, "public")))
 	push(t, "private", containerdtest.Build(t, box(t, "private")))
 	push(t, "imagemagick", containerdtest.Build(t, containerdtest.ImageMagick(t)))
-	ipc := box(t, "ipc")
-	ipc.AddPrograms(t, []string{"/usr/bin/ipcmk", "/usr/bin/ipcs"})
-	push(t, "ipc", containerdtest.Build(t, ipc))
 	homeless := box(t, "homeless")
 	homeless.Dir = "/not/in/a/layer"
 	push(t, "homeless", containerdtest.Build(t, homeless))

@@ -22,16 +22,28 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/drivers/containerexec"
 	"github.com/sheaf-run/agent/e2e/rig/harness"
 )
 
 func TestMain(m *testing.M) {
+	if slices.Equal(os.Args[1:], []string{"plugin", containerexec.InitName}) { // in a container of testResidues
+		os.Exit(containerexec.InitMain())
+	}
+	if os.Getenv(residueVariable) != "" {
+		os.Exit(m.Run())
+	}
 	harness.Suite{Root: true, OwnNetwork: true, Containerd: true, Tools: []string{"setpriv", "unshare", "mogrify"}}.Main(m)
 }
 
 func TestLaunchers(t *testing.T) {
+	if image := os.Getenv(residueVariable); image != "" {
+		testResidues(t, image)
+		return
+	}
 	startRegistry(t)
 	pushImages(t)
+	setUpResidues(t)
 	for _, name := range launcherNames() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -56,7 +68,7 @@ func (l *launcher) setUp(env *testscript.Env) error {
 	env.Vars = slices.Concat([]string{
 		"WORK=" + env.WorkDir, "HOME=" + home, "TMPDIR=" + home, "PATH=" + l.dir + ":" + os.Getenv("PATH"), "SPARE=" + l.dir + "/spare",
 		"CONTAINERD_ADDRESS=" + home + "/no-containerd", "REGISTRY_AUTH_FILE=" + home + "/auth.json",
-		"R=" + registryHost, "LAUNCHER=" + l.name, "$=$",
+		"R=" + registryHost, "LAUNCHER=" + l.name, "TEST_BINARY=" + testBinary, "$=$",
 		fmt.Sprint("SECONDS=", 1e9+rand.IntN(1e8)), fmt.Sprint("TOKEN=secret-", rand.Int()), // both tell a script's tasks from others
 	}, l.env)
 	if dir := home + "/.config/containers"; l.name == "podman" { // that of conda-forge has no policy, and ignores a variable

@@ -4,7 +4,6 @@ package main
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -15,33 +14,6 @@ import (
 
 	"golang.org/x/sys/unix"
 )
-
-// residues are traces of a process other than files and processes.
-var residues = map[string]func() error{
-	"shm": func() error { return syscall3(unix.SYS_SHMGET, 0x5ea, 4096, unix.IPC_CREAT|0o666) },
-	"sem": func() error { return syscall3(unix.SYS_SEMGET, 0x5ea, 1, unix.IPC_CREAT|0o666) },
-	"msg": func() error { return syscall3(unix.SYS_MSGGET, 0x5ea, unix.IPC_CREAT|0o666, 0) },
-	"queue": func() error {
-		name, err := unix.BytePtrFromString("left")
-		check(err)
-		_, _, errno := unix.Syscall6(unix.SYS_MQ_OPEN, uintptr(unsafe.Pointer(name)), unix.O_CREAT|unix.O_RDWR, 0o666, 0, 0, 0)
-		return errnoToError(errno)
-	},
-	// The side that closes a connection first keeps it in TIME-WAIT for a minute.
-	"connection": func() error {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		check(err)
-		c, err := net.Dial("tcp", l.Addr().String())
-		check(err)
-		s, err := l.Accept()
-		check(err)
-		check(c.Close())
-		_, _ = s.Read(make([]byte, 1)) // its end
-		return s.Close()
-	},
-	// All processes with the same open file share its flags.
-	"nonblocking": func() error { return unix.SetNonblock(1, true) },
-}
 
 func syscall3(call, a, b, c uintptr) error {
 	_, _, errno := unix.Syscall(call, a, b, c)
@@ -108,8 +80,6 @@ func init() {
 			time.Sleep(time.Hour)
 		}
 	}
-	// leave WHAT creates something that outlives its process.
-	verbs["leave"] = func(args []string) { check(residues[args[0]]()) }
 	// attack [USER] tries every way to reach PID 1 and prints the ones that worked. With an argument it
 	// runs as that user and group.
 	verbs["attack"] = func(args []string) {
