@@ -43,10 +43,10 @@ func listSampleFiles(ctx context.Context, job *sheaf.Job, rows Rows, sources sou
 	if tree.Needs, tree.TakesAnyway = f.named.Descend, f.named.TakesAnyway; job.Reuse {
 		tree.Stamp = f.named.Reads
 	}
-	return f, walkAhead(ctx, tree, f.named.Descend, func(entries []sheaf.Entry) error {
+	return f, walkAhead(ctx, tree, f.named.Descend, checkJournals(ctx, tree, f.named.Reads, func(entries []sheaf.Entry) error {
 		f.listed += int64(len(entries))
 		return f.named.Add(entries)
-	})
+	}))
 }
 
 // eachPath calls visit for each path that a row names. Errors begin with the row's number and its first column.

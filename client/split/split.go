@@ -98,7 +98,7 @@ func listByRule(
 		tree.Prefix = rule.Prefix
 	}
 	tree.Needs, tree.TakesAnyway = rule.Needs, rule.TakesAnyway
-	descend, yield := filter.wrap(rule.Descend, s.Add)
+	descend, yield := filter.wrap(rule.Descend, checkJournals(ctx, tree, rule.Reads, s.Add))
 	if err := walkAhead(ctx, tree, descend, yield); err != nil {
 		return shard.Stats{}, err
 	}

@@ -21,7 +21,7 @@ func runJobspec(ctx context.Context, env target.Env, req *request.Request, t tar
 	r := &runner.Runner{Env: env, Style: runner.Shell, On: req.On, File: req.Jobspec.File, Uploads: req.OnCopies(), Only: req.Jobspec.Only,
 		Dir: req.Output.Dir, Bucket: req.Output.Bucket, Jobs: req.Tasks.Jobs, Rerun: req.Resume.Rerun, DryRun: req.Output.DryRun,
 		Secrets: req.Jobspec.Secrets, Limit: req.Jobspec.Limit, KeepFailed: req.Failure.Policy.KeepOutput}
-	env.Builder.Image = req.Image.Name
+	env.Builder.Image, env.Builder.Withheld = req.Image.Name, req.Withheld
 	if env.Builder.Env, err = req.FlagEnv(); err != nil {
 		return err
 	}

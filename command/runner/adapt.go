@@ -22,7 +22,7 @@ func (r *Runner) adapt(jobs []*sheaf.Job) error {
 		job.Namespace = namespace
 		job.Failure.KeepOutput = job.Failure.KeepOutput || r.KeepFailed
 		r.Builder.ApplyImage(job)
-		if r.ownsRuns() && !job.Reuse && r.Builder.MayMissFiles(job) {
+		if r.follows(jobs) && !job.Reuse && r.Builder.MayMissFiles(job) {
 			setMeta(job, deps.FindMissesMeta, "true")
 		}
 		if !r.ownsRuns() || !deps.FindsMisses(job) {
@@ -34,8 +34,12 @@ func (r *Runner) adapt(jobs []*sheaf.Job) error {
 		if err := r.markUploads(job); err != nil {
 			return err
 		}
+		if err := r.checkJournals(job); err != nil {
+			return err
+		}
 	}
-	return r.addVariables(jobs)
+	r.addVariables(jobs)
+	return nil
 }
 
 // selectNamespace returns the namespace of all runs, given the first job. It makes further requests go there.

@@ -88,6 +88,11 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 	s.all, s.state, s.pipeline.Jobs = all, state, jobs
 	if r.ownsRuns() {
 		s.pipeline.Missed = pipeline.AttachKnownFiles(r.Builder, jobs, state)
+	} else if r.follows(jobs) {
+		s.pipeline.Missed = pipeline.CheckMissedFiles(r.Builder, jobs)
+	}
+	if err := r.checkVariables(jobs); err != nil {
+		return err
 	}
 	resultDirs := s.resultDirs()
 	work := target.Work{Jobs: jobs, State: state, NamesLast: r.Style.NamesLast, OnlyPlans: r.DryRun && s.pipeline.IsSingle,
@@ -129,6 +134,9 @@ func (r *Runner) ownsRuns() bool { return r.Style.AlwaysOwnsRuns || !r.On.Standi
 
 // stores reports whether the cluster keeps the jobs, instead of running them now. If one job of a file stands, all do.
 func (r *Runner) stores(jobs []*sheaf.Job) bool { return jobs[0].Stands() && !r.ownsRuns() }
+
+// follows reports whether the command sees the runs end.
+func (r *Runner) follows(jobs []*sheaf.Job) bool { return r.ownsRuns() || !r.Detach && !r.stores(jobs) }
 
 // hasShell reports whether tasks behave like commands of the caller's shell.
 func (r *Runner) hasShell() bool { return r.Style.ShellDefaults && r.On.Local }

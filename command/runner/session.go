@@ -148,7 +148,10 @@ func (s *session) watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 		if err != nil || !needsRerun {
 			return runs, err
 		}
-		s.unwrittenFile = "" // it does not cover the missed files
+		s.unwrittenFile = ""                                      // it does not cover the missed files
+		if err := s.checkVariables(s.pipeline.Jobs); err != nil { // missed scripts may read further ones
+			return runs, err
+		}
 		if err := s.submit(ctx); err != nil {
 			return runs, err
 		}

@@ -8,7 +8,9 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/internal/dbfile"
 	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 
 // markUploads makes a job read the inputs of this machine from uploads, if they travel.
@@ -28,6 +30,24 @@ func (r *Runner) markUploads(job *sheaf.Job) error {
 			continue
 		}
 		job.Inputs[i].Upload = true
+	}
+	return nil
+}
+
+// checkJournals rejects an input that is one file of this machine, if that is a database with a journal. The split checks directories.
+func (r *Runner) checkJournals(job *sheaf.Job) error {
+	var files []string
+	for _, in := range job.Inputs {
+		if strings.HasPrefix(in.Source, "file:") && in.Region == "" && (in.Upload || r.ownsRuns()) {
+			files = append(files, userfile.RealPath(upload.LocalPath(in.Source)))
+		}
+	}
+	for _, file := range files {
+		for _, suffix := range sheaf.JournalSuffixes {
+			if !slices.Contains(files, file+suffix) && dbfile.IsNeeded(dbfile.OpenLocal, file+suffix) {
+				return dbfile.SeparatedError(file+suffix, "make their directory the source of the input")
+			}
+		}
 	}
 	return nil
 }

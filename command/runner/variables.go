@@ -20,57 +20,50 @@ import (
 )
 
 // addVariables gives the tasks of the jobs what the style and the target add to their own variables.
-func (r *Runner) addVariables(jobs []*sheaf.Job) error {
+func (r *Runner) addVariables(jobs []*sheaf.Job) {
 	for _, job := range jobs {
 		if r.Style.InheritsVariables {
-			if err := r.inheritVariables(job); err != nil {
-				return err
-			}
+			r.inheritVariables(job)
 		} else if r.On.Inherits {
 			flagjob.InheritPath(job)
 		}
 		r.On.AddPath(job)
 	}
-	return nil
 }
 
 // inheritVariables gives the tasks the variables of -env. Where they cannot have all of the caller's, exec tasks also get the forwarded
-// ones and the functions that they call. It returns an error if they read others.
-func (r *Runner) inheritVariables(job *sheaf.Job) error {
+// ones and the functions that they call.
+func (r *Runner) inheritVariables(job *sheaf.Job) {
 	if r.On.Local && job.Task.Setup != nil {
 		job.Task.Setup = withSetupEnv(&job.Task, inheritedBySetup(r.Builder.Env))
 	}
 	addEnv(r.UI, job, r.Builder.Env)
 	for _, task := range job.Tasks() {
 		if task.Driver == "exec" && !r.On.Inherits {
-			command := fmt.Sprint(task.Config)
-			flagjob.AddTaskEnv(task, shellscript.ExportedFunctions([]string{command}))
+			flagjob.AddTaskEnv(task, shellscript.ExportedFunctions([]string{fmt.Sprint(task.Config)}))
 			flagjob.AddTaskEnv(task, r.Forwarded)
-			err := flagjob.CheckVariables(taskScripts(task), func(name string) bool {
+		}
+	}
+}
+
+// checkVariables returns an error if exec tasks read a variable that they would have on the user's machine, but do not get.
+func (r *Runner) checkVariables(jobs []*sheaf.Job) error {
+	unsent := r.Builder.Withheld.Variables
+	if r.Style.InheritsVariables && !r.On.Inherits {
+		unsent = append(envvar.Unsent(func(string) bool { return false }), unsent...)
+	}
+	for _, job := range jobs {
+		for _, task := range job.Tasks() {
+			names := slices.DeleteFunc(slices.Clone(unsent), func(name string) bool {
 				_, isSet := task.Env[name]
 				return isSet || slices.ContainsFunc(task.Secrets, func(s sheaf.TaskSecret) bool { return s.Env == name })
 			})
-			if err != nil {
+			if err := flagjob.CheckVariables(flagjob.TaskScripts(task), names); err != nil && task.Driver == "exec" {
 				return err
 			}
 		}
 	}
 	return nil
-}
-
-// taskScripts returns the command of a task, the functions that it calls, and the scripts that travel with it.
-func taskScripts(task *sheaf.Task) []flagjob.Script {
-	var texts []string
-	args, _ := task.Config["args"].([]any)
-	for _, arg := range args {
-		texts = append(texts, fmt.Sprint(arg))
-	}
-	texts = slices.AppendSeq(texts, maps.Values(shellscript.ExportedFunctions([]string{fmt.Sprint(task.Config)})))
-	scripts := []flagjob.Script{{Text: strings.Join(texts, "\n"), IsShell: true}}
-	for _, f := range task.Files {
-		scripts = append(scripts, flagjob.NewScript(f.Path, string(f.Data)))
-	}
-	return scripts
 }
 
 // addEnv adds variables to the tasks of a job. A variable that a task sets itself stays as it is. PATH goes only to exec tasks, because

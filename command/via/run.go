@@ -61,7 +61,7 @@ func (c *command) begin(s *syncer, r request) (run host.Run, err error) {
 		return *existing, nil
 	}
 	start := host.Command{ID: newID(), Key: r.key, Values: r.values, Args: r.args, Out: r.out, Rules: s.own.Rules,
-		Absent: p.absent, Withheld: p.unsent, LacksItems: p.lacksItems,
+		Absent: p.absent, Withheld: p.unsent, Variables: r.unsent, LacksItems: p.lacksItems,
 		Program: c.ui.Program, OnTerminal: output.IsTerminal(c.ui.Stderr)}
 	// After Ctrl-C it would be unknown whether the command has started.
 	return host.Run{ID: start.ID, Out: r.out}, c.do(context.Background(), func() error { return c.client.Start(start, r.env, r.stdin) })

@@ -45,7 +45,7 @@ func TestFilesNextToTheJobspec(t *testing.T) {
 		t.Errorf("got\n%s\nwant no missed files", out)
 	}
 	p.write("p.hcl", "job \"a\" {\n shell = \"z=nv; cat .e$z || true # .env\"\n}")
-	if out := p.run("state", 3, "run", "p.hcl"); !strings.Contains(out, `looked for the secret file ".env"`) {
+	if out := p.run("state", 3, "run", "p.hcl"); !strings.Contains(out, `".env" looks like a secret`) {
 		t.Errorf("got\n%s\nwant an error about the file that only a comment names", out)
 	}
 }

@@ -172,7 +172,7 @@ func (h *history) play() {
 	got := h.mustRun(h.withFlags("-resume -prune -q")) // what the user has to act on is printed even so
 	h.noteMissing(got.Stderr)
 	if h.deleted && strings.Contains(got.Stderr, "their {out} has moved aside") { // after kill -9, nobody knows that no task deleted the item
-		h.mustRun("rm -r out/.sheaf-kept-files/*")
+		h.mustRun("rm -r out/.sheaf-kept-files")
 	}
 	for _, name := range h.overwritten { // -prune keeps what the user has edited
 		if h.tree()[name] == overwrittenOutput && strings.Contains(got.Stderr, "remove them yourself") {
@@ -347,7 +347,8 @@ func (h *history) attempt() {
 		h.interrupt(flags, item, syscall.SIGKILL)
 	}
 	for name, content := range h.tree() {
-		if strings.HasPrefix(name, "out/") && !strings.HasSuffix(content, "end\n") && content != "staging" && name != "out/results.csv" {
+		if strings.HasPrefix(name, "out/") && !strings.HasSuffix(content, "end\n") && content != "staging" && content != "kept" &&
+			name != "out/results.csv" {
 			h.t.Errorf("%s: got %q, want a whole file", name, content)
 		}
 	}

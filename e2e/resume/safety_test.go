@@ -36,10 +36,10 @@ func TestNothingIsLostSilently(t *testing.T) {
 		},
 		"the only copy is kept": {
 			{line: `exits 3 agent run a.txt -retries 2 -o o -- './task {}; mv {} {out}; echo x >>{out}; false'`, calls: "a.txt",
-				stderr: "is kept in"},
-			{line: `exits 3 agent run b.txt -o o -- 'gzip <{} >{out}.gz; rm {}; false'`, stderr: "is kept in"},
+				stderr: "are kept in"},
+			{line: `exits 3 agent run b.txt -o o -- 'gzip <{} >{out}.gz; rm {}; false'`, stderr: "are kept in"},
 			{line: `cat o/.sheaf-kept-files/*/0/a.txt; zcat o/.sheaf-kept-files/*/0/b.txt.gz`, stdout: "ax\nb"},
-			{line: `agent run c.txt -o o -- cp {} {out}`, stderr: "is kept in"},
+			{line: `agent run c.txt -o o -- cp {} {out}`, stderr: "are kept in"},
 		},
 		"a moved item whose output is rejected": {
 			{line: `mkdir -p o/a.txt; exits 3 agent run a.txt -o o -- mv {} {out}`},

@@ -52,7 +52,7 @@ func TestVersionsOfPins(t *testing.T) {
 		edit  = `r() { agent run 'c/?' -resume "$@" -- sed -i s/^/x/ {}; }; `
 		dirs  = `mkdir c/d; mv c/a c/d; truncate -s 17M c/d/big; r() { agent run 'c/*/' -resume "$@" -- 'sed -i 1s/^/x/ {}/*'; }; `
 		rows  = `printf 'f\nc/a\n' >t.csv; r() { agent run -rows t.csv -resume "$@" -- 'sed -i s/^/x/ {f}'; }; `
-		saved = "cat .sheaf-*/c/a"
+		saved = "cat .sheaf-kept-files/*/c/a"
 	)
 	runScripts(t, map[string]script{
 		"a checkout":            {line: edit + "r; " + checkout + "r; cat c/?", stdout: "x1\nx2\n"},

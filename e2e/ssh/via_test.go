@@ -104,7 +104,7 @@ var viaScenarios = []scenario{
 		echo out | iconv -t UTF-16 > .sheafignore; rm out/2.in; via -with out -- cat out/2.in`,
 		"1\nout/2.in out/3.in train\n3\n1.in 2.in out train\n1\n2\n"},
 	{"only copies, links and databases", []string{""}, `for n in 4 55; do echo $n > scan; via scan -o out -- mv {} {out}; done
-		cat out/.sheaf-kept-files/*/scan; rm -r out/.sheaf-kept-files/*; via -- ls -A out
+		cat out/.sheaf-kept-files/*/scan; rm -r out/.sheaf-kept-files; via -- ls -A out
 		mkdir ../far; touch ../far/x.dat; ln -s ../far link; via '*/*.dat' -- echo; echo $?; said 'targets: "link"'
 		echo mine | tee db > db-wal; via -- 'echo host > db; rm db-wal' 3>> db-wal; echo $?; via -- cat db db-wal
 		via -- 'echo host > db; rm db-wal'; cat db*`, "4\nscan\n2\n1\n1\nmine\nmine\nhost\n"},

@@ -109,3 +109,15 @@ func IsAssigned(script, name string) bool {
 		return !slices.Contains(Spelled(m[1]), name) || slices.Contains(searchPaths, name)
 	})
 }
+
+// Unsent returns the sorted variables of this process that tasks do not get, except those that describe a login or a machine.
+func Unsent(isSent func(name string) bool) (names []string) {
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		if value != "" && word.FindString(name) == name && !isSent(name) && !IsAmbient(name) && !IsLogin(name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

@@ -127,7 +127,7 @@ func Reminders(dir string) (warnings []string) {
 				others.Add(kept)
 				continue
 			}
-			warnings = append(warnings, fmt.Sprintf("%s: %q has %s, such as %q\n"+
+			warnings = append(warnings, fmt.Sprintf("%s; the files are kept in %q (%s), such as %q\n"+
 				"they may be the only copies: move them to where you want them, and remove the directory",
 				reasons[why].reminder, kept, phrase.Bytes(c.bytes), c.first))
 		}

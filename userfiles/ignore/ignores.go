@@ -44,22 +44,22 @@ type List struct {
 	added   int // how many of Files the matcher has
 }
 
-// InheritedList returns the files that an absolute directory inherits from its repository.
-func InheritedList(dir string) (*List, error) {
+// InheritedList returns the files that an absolute directory inherits from its repository, and the secrets that they let travel.
+func InheritedList(dir string) (_ *List, listed []string, err error) {
 	r, err := NewRules(dir, false)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return &List{Base: r.relative(dir), Files: r.ownFiles}, nil
+	return &List{Base: r.relative(dir), Files: r.ownFiles}, r.Listed(), nil
 }
 
-// Load adds the file of the directory p, whose name on this machine is dir.
-func (i *List) Load(dir, p string) error {
+// Load adds the file of the directory p, whose name on this machine is dir. It returns the absolute paths of the secrets that this lists.
+func (i *List) Load(dir, p string) (listed []string, err error) {
 	data, err := readIgnoreFile(filepath.Join(dir, OwnFile))
 	if data != nil {
 		i.Files = append(i.Files, File{data, path.Join("/", i.Base, p)[1:]})
 	}
-	return err
+	return listedSecrets(dir, data), err
 }
 
 // Matches reports whether a pattern excludes a path.

@@ -34,7 +34,7 @@ func CheckLink(input, target, project string) (problem string) {
 // LinksToSecret is the part of CheckLink that finds secrets, and files in secret directories.
 func LinksToSecret(input, target string) bool {
 	info, err := os.Stat(target)
-	return err == nil && IsSecret(target, info) || slices.ContainsFunc(enteredDirs(input, target), HasSecretName)
+	return err == nil && isSecretFile(target, info) || slices.ContainsFunc(enteredDirs(input, target), HasSecretName)
 }
 
 // enteredDirs returns the names of the directories above target that are not above input too.

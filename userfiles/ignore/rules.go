@@ -3,6 +3,7 @@ package ignore
 
 import (
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path"
@@ -26,13 +27,61 @@ type Rules struct {
 	matchers map[string]*gitignore.Matcher // of top, and of each repository below it
 	own      *gitignore.Matcher            // only .sheafignore
 	ownFiles []File                        // the files that own has
-	Top      string                        // the patterns are relative to it
-	Limited  bool                          // the caller bounds the number of files
+	root     string                        // of the selection
+	listed   map[string]bool               // the secrets that .sheafignore lets travel, as absolute paths
+
+	Top     string // the patterns are relative to it
+	Limited bool   // the caller bounds the number of files
+	// OnlyNames has secrets found without reading any file or link.
+	OnlyNames bool
 }
 
-func emptyRules(top string, limited bool) *Rules {
-	return &Rules{matchers: map[string]*gitignore.Matcher{top: gitignore.New("")}, own: gitignore.New(""), Top: top, Limited: limited}
+func emptyRules(root, top string, limited bool) *Rules {
+	return &Rules{matchers: map[string]*gitignore.Matcher{top: gitignore.New("")}, own: gitignore.New(""), root: root,
+		listed: map[string]bool{}, Top: top, Limited: limited}
 }
+
+// Open returns the rules of an absolute directory, for callers that do not walk it: its ignore files, and those that it inherits.
+func Open(dir string) (*Rules, error) {
+	r, err := NewRules(dir, false)
+	if err != nil {
+		return nil, err
+	}
+	return r, r.Load(dir)
+}
+
+// OpenWithin is Open for a directory that a project sends. It lets the secrets travel that the rules of either list.
+func OpenWithin(dir, project string) (*Rules, error) {
+	r, err := Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if project, err = filepath.Abs(project); err != nil {
+		return nil, err
+	}
+	other, err := Open(project)
+	if err == nil {
+		r.AddListed(other)
+	}
+	return r, err
+}
+
+// OpenConfined is like Open, but reads nothing outside the directory.
+func OpenConfined(dir string) (*Rules, error) {
+	r := emptyRules(dir, dir, false)
+	data, err := readIgnoreFile(filepath.Join(dir, OwnFile))
+	r.own.AddPatterns(data, "")
+	return r, err
+}
+
+// AddListed lets the secrets travel that the rules of another directory list.
+func (r *Rules) AddListed(other *Rules) { maps.Copy(r.listed, other.listed) }
+
+// ForgetListed keeps all secrets back, for a job that a cluster will store.
+func (r *Rules) ForgetListed() { clear(r.listed) }
+
+// Listed returns the sorted absolute paths of the secrets that .sheafignore lets travel.
+func (r *Rules) Listed() []string { return slices.Sorted(maps.Keys(r.listed)) }
 
 // NewRules returns the rules that a directory inherits from its repository. One that is ignored as a whole inherits none.
 func NewRules(dir string, limited bool) (*Rules, error) {
@@ -40,19 +89,19 @@ func NewRules(dir string, limited bool) (*Rules, error) {
 	var ancestors []string
 	for !HasMarker(top, ".git") {
 		if filepath.Dir(top) == top {
-			return emptyRules(dir, limited), nil
+			return emptyRules(dir, dir, limited), nil
 		}
 		top = filepath.Dir(top)
 		ancestors = append(ancestors, top)
 	}
-	r := emptyRules(top, limited)
+	r := emptyRules(dir, top, limited)
 	for _, ancestor := range slices.Backward(ancestors) {
 		if err := r.Load(ancestor); err != nil {
 			return nil, err
 		}
 	}
 	if top != dir && r.matches(dir, true) {
-		return emptyRules(dir, limited), nil
+		return emptyRules(dir, dir, limited), nil
 	}
 	return r, nil
 }
@@ -78,6 +127,10 @@ func (r *Rules) Load(dir string) error {
 		if name == OwnFile {
 			r.own.AddPatterns(data, r.relative(dir))
 			r.ownFiles = append(r.ownFiles, File{data, r.relative(dir)})
+			for _, secret := range listedSecrets(dir, data) {
+				r.listed[secret] = true
+			}
+			maps.DeleteFunc(r.listed, func(secret string, _ bool) bool { return r.Forbids(secret, false) }) // by a later pattern
 		}
 	}
 	return nil

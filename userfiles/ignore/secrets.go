@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -19,12 +18,12 @@ const maxKeyBytes = 16 << 10
 var (
 	secretName = lazy.Regexp(`^(\.env\..*|.*\.(env|p12|pfx|ppk)|\.(envrc|ssh|gnupg|aws|netrc|pgpass|git-credentials)|` +
 		`(credentials|secrets|token)\.(json|ya?ml|toml))$`)
-	sampleName = lazy.Regexp(`example|sample|template`)
+	sampleName = lazy.Regexp(`(^|\.)(example|sample|template)(\.|$)`)
 	privateKey = lazy.Regexp(`-----BEGIN [A-Z0-9 ]*PRIVATE KEY( BLOCK)?-----(\s|\\n)`)
 )
 
-// IsSecret reports whether a file or directory has variables or private keys.
-func IsSecret(name string, info fs.FileInfo) bool {
+// isSecretFile reports whether a file or directory has variables or private keys.
+func isSecretFile(name string, info fs.FileInfo) bool {
 	return HasSecretName(filepath.Base(name)) || info.Mode().IsRegular() && IsPrivateKey(name, info.Size())
 }
 
@@ -49,7 +48,19 @@ func IsPrivateKey(name string, size int64) bool {
 	return privateKey.Match(data.Bytes())
 }
 
-// HasSecretBelow reports whether a relative path below dir is a secret, links to one, or is in a secret directory.
-func HasSecretBelow(dir, name string) bool {
-	return slices.ContainsFunc(strings.Split(filepath.ToSlash(name), "/"), HasSecretName) || (&Filter{dir: dir}).IsSecret(name)
+// listedSecrets returns the secrets that the .sheafignore of a directory has as !PATH. A wildcard or a link could lead to one that the user
+// has not thought of.
+func listedSecrets(dir string, patterns []byte) (secrets []string) {
+	for line := range strings.Lines(string(patterns)) {
+		p, isListed := strings.CutPrefix(strings.TrimRight(line, " \r\n"), "!")
+		if p = filepath.FromSlash(strings.Trim(p, "/")); !isListed || strings.ContainsAny(p, "*?[") || !filepath.IsLocal(p) {
+			continue
+		}
+		name := filepath.Join(dir, p)
+		realDir, _ := filepath.EvalSymlinks(dir) // the next call fails too
+		if target, err := filepath.EvalSymlinks(name); err == nil && target == filepath.Join(realDir, p) && LinksToSecret(realDir, target) {
+			secrets = append(secrets, name)
+		}
+	}
+	return secrets
 }

@@ -34,11 +34,11 @@ func (b Bundle) Attach(ctx context.Context, jobs []*sheaf.Job, name string, tabl
 	if err := b.write(root); err != nil {
 		return err
 	}
-	filter, err := ignore.NewConfinedFilter(root)
+	rules, err := ignore.OpenConfined(root)
 	if err != nil {
 		return err
 	}
-	dir := NewDir(jobspec.Source{Name: name, Dir: root}, jobs, filter, Options{IsLasting: true})
+	dir := NewDir(jobspec.Source{Name: name, Dir: root}, jobs, rules, Options{IsLasting: true})
 	for _, job := range jobs {
 		if err := b.attachFound(ctx, dir, job); err != nil {
 			return err
@@ -51,7 +51,7 @@ func (b Bundle) Attach(ctx context.Context, jobs []*sheaf.Job, name string, tabl
 		switch {
 		case slices.Contains(tables, file):
 			continue
-		case filter.IsSecret(file) || slices.ContainsFunc(strings.Split(file, "/"), ignore.HasSecretName):
+		case dir.enclosingSecretFile(file) != "":
 			if !isAttached {
 				return sheaf.Invalid.Errorf("%q is a secret file, and the cluster would store it with the job", file).WithField("file").
 					WithHint("leave it out and use a secret block, or name it in a file block")

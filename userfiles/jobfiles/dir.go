@@ -16,7 +16,7 @@ import (
 
 // Dir is the directory of a jobspec. Its paths are slash-separated and relative to it.
 type Dir struct {
-	*ignore.Filter
+	rules *ignore.Rules
 	Path  string
 	Local bool         // the jobs are those of `agent run FILE`
 	Jobs  []*sheaf.Job // all of the file
@@ -42,8 +42,11 @@ type Options struct {
 }
 
 // NewDir returns the directory of a jobspec with these jobs.
-func NewDir(src jobspec.Source, jobs []*sheaf.Job, filter *ignore.Filter, o Options) *Dir {
-	d := &Dir{Filter: filter, Path: src.Dir, Local: o.Local, Jobs: jobs, name: filepath.Base(src.Name),
+func NewDir(src jobspec.Source, jobs []*sheaf.Job, rules *ignore.Rules, o Options) *Dir {
+	if o.IsLasting {
+		rules.ForgetListed()
+	}
+	d := &Dir{rules: rules, Path: src.Dir, Local: o.Local, Jobs: jobs, name: filepath.Base(src.Name),
 		secretFiles: o.SecretFiles, isLasting: o.IsLasting}
 	own := append([]string{filepath.Join(src.Dir, d.name), o.ResultDir}, o.VarFiles...)
 	for _, job := range jobs {
@@ -81,12 +84,21 @@ func (d *Dir) Environments() (dirs []string) {
 	return dirs
 }
 
+// Kind returns the kind of a path. The value of a secret of the jobs is one too.
+func (d *Dir) Kind(name string) ignore.Kind {
+	kind := d.rules.Kind(filepath.Join(d.Path, name))
+	if kind < ignore.Secret && d.EnclosingSecret(name) != "" {
+		return ignore.Secret
+	}
+	return kind
+}
+
 // IsOwn reports whether a path belongs to the command, and not to its jobs.
 func (d *Dir) IsOwn(name string) bool { return Enclosing(d.own, name) != "" }
 
-// AttachFile adds a regular file to the task of a job, unless it is a secret, is hidden by a link of the task, or does not fit.
+// AttachFile adds a regular file to the task of a job, unless its kind keeps it back, a link of the task hides it, or it does not fit.
 func (d *Dir) AttachFile(job *sheaf.Job, name string) {
-	isWithheld := Enclosing(LinkNames(job, &job.Task), name) != "" || d.IsOwn(name) || d.EnclosingSecret(name) != ""
+	isWithheld := Enclosing(LinkNames(job, &job.Task), name) != "" || d.IsOwn(name) || d.Kind(name) > ignore.Private
 	if !isWithheld && IsRegular(filepath.Join(d.Path, name)) && Index(job.Task.Files, name) < 0 {
 		attachGlob(&job.Task, d.Path, globEscaper.Replace(name), func(string) bool { return false })
 	}
@@ -102,18 +114,11 @@ func (d *Dir) withholds(name, glob string, guess bool) bool {
 	if d.IsOwn(name) {
 		return true
 	}
-	for p := name; p != path.Dir(p); p = path.Dir(p) {
-		if !guess && sheaf.PathWithin("/"+glob, "/"+globEscaper.Replace(p)) {
-			break
-		}
-		if d.IsSecret(p) {
-			return true
-		}
-		if info, err := os.Stat(filepath.Join(d.Path, p)); guess && d.Ignores(p, err == nil && info.IsDir()) {
-			return true
-		}
+	if guess {
+		return d.rules.Kind(filepath.Join(d.Path, name)) > ignore.Private || Enclosing(d.data, name) != ""
 	}
-	return guess && Enclosing(d.data, name) != ""
+	secret := d.enclosingSecretFile(name)
+	return secret != "" && !sheaf.PathWithin("/"+glob, "/"+globEscaper.Replace(secret))
 }
 
 // Enclosing returns the first of dirs that is a path or contains it, or "".

@@ -144,7 +144,7 @@ func (s *scriptSearch) scan(f sheaf.JobFile) {
 		s.code = append(s.code, text)
 		s.linked.add(s.dir.Path, f.Path, text)
 		s.refs.addScript(path.Dir(f.Path), text, scriptscan.IsShell(f.Path, text))
-	case mayNameFiles(f.Path, f.Data) && !s.dir.IsSecret(f.Path):
+	case mayNameFiles(f.Path, f.Data) && s.dir.enclosingSecretFile(f.Path) == "":
 		s.refs.addText(path.Dir(f.Path), string(f.Data))
 	}
 }

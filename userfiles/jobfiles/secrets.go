@@ -8,7 +8,8 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/sheaf"
-	"github.com/sheaf-run/agent/sheaf/lazy"
+	"github.com/sheaf-run/agent/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // IsStoredSecret reports whether a file has the value of a secret: it is the file of -secret, or has the name of a secret of the jobs.
@@ -32,20 +33,22 @@ func IsAnyOf(file string, others []string) bool {
 // EnclosingSecret returns the path if it is a secret file, the secret directory that contains it, or "".
 func (d *Dir) EnclosingSecret(name string) string {
 	for p := path.Clean(name); p != path.Dir(p); p = path.Dir(p) {
-		if d.IsSecret(p) || d.IsStoredSecret(p) {
+		if d.IsStoredSecret(p) {
 			return p
 		}
 	}
-	return ""
+	return d.enclosingSecretFile(name)
 }
 
-// comments matches those of shells, Python, R and the C family, and Python's docstrings.
-var comments = lazy.Regexp(`(?m)(^|[\s;])(#|//).*$|(?s:^\s*""".*?"""|^\s*'''.*?'''|^\s*/\*.*?\*/)`)
+// enclosingSecretFile is EnclosingSecret for the files that look like secrets.
+func (d *Dir) enclosingSecretFile(name string) string {
+	return RelativeDir(d.Path, d.rules.EnclosingSecret(filepath.Join(d.Path, name)))
+}
 
 // isNamedInCode reports whether a script or an argument of the task names a file outside a comment.
 func (s *scriptSearch) isNamedInCode(name string) bool {
 	word := regexp.MustCompile(`(^|[^\w.-])` + regexp.QuoteMeta(path.Base(name)) + `($|[^\w.-])`)
-	return slices.ContainsFunc(s.code, func(text string) bool { return word.MatchString(comments.ReplaceAllString(text, " ")) })
+	return slices.ContainsFunc(s.code, func(text string) bool { return word.MatchString(scriptscan.WithoutComments(text)) })
 }
 
 // screenSecrets removes the secrets from the files that the search has added, except those that may travel.
@@ -54,7 +57,7 @@ func (s *scriptSearch) screenSecrets(stated int) (err error) {
 		switch secret := s.dir.EnclosingSecret(f.Path); {
 		case secret == "":
 			return false
-		case s.dir.IsStoredSecret(secret), s.task.Driver == "wasm", s.dir.Ignores(secret, secret != f.Path), !s.isNamedInCode(secret):
+		case s.dir.IsStoredSecret(secret), s.task.Driver == "wasm", s.dir.Kind(secret) == ignore.Forbidden, !s.isNamedInCode(secret):
 		case s.dir.isLasting:
 			err = sheaf.Invalid.Errorf("a script names the secret file %q, which every reader of the cluster's jobs could see", f.Path).
 				WithHintf("store it with agent secret put, and add a secret block; or add file %q {} to the task to send it anyway; "+

@@ -24,7 +24,7 @@ func newProject(t *testing.T, script string, isLasting bool) (*Dir, *sheaf.Job) 
 			t.Fatal(err)
 		}
 	}
-	filter, err := ignore.NewFilter(root)
+	filter, err := ignore.Open(root)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-// Package withheld tells a command on the host of -via which files the user has kept back, so that it can fail a task that looks for one.
+// Package withheld tells a command on the host of -via what the user has kept back, so that it can fail a task that asks for it.
 package withheld
 
 import (
@@ -9,8 +9,12 @@ import (
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
-// Variable has the path of the list for a command on the host. Each entry is a path relative to the working directory, and a NUL.
-const Variable = "SHEAF_VIA_WITHHELD"
+const (
+	// Variable has the path of the list for a command on the host. Each entry is a path relative to the working directory, and a NUL.
+	Variable = "SHEAF_VIA_WITHHELD"
+	// NamesVariable has the names of the user's variables that were not sent, with spaces between them.
+	NamesVariable = "SHEAF_VIA_VARIABLES"
+)
 
 // List has such paths.
 type List []string
@@ -18,49 +22,33 @@ type List []string
 // Encode returns the content of the file.
 func (l List) Encode() []byte { return []byte(strings.Join(l, "\x00") + "\x00") }
 
-// Take returns the list of this process, or nil if it has none. Tasks do not inherit it.
-func Take() (List, error) {
-	file := os.Getenv(Variable)
-	if file == "" {
-		return nil, nil
-	}
-	_ = os.Unsetenv(Variable) // the name is valid
-	data, err := os.ReadFile(file)
-	return strings.FieldsFunc(string(data), func(r rune) bool { return r == 0 }), err
+// Set is all that was kept back.
+type Set struct {
+	Paths     List
+	Variables []string
 }
 
-// Finder finds the tasks that have looked for a path of a list. A nil value finds none.
-type Finder struct{ misses deps.MissFinder }
-
-// NewFinder returns nil for an empty list. Paths outside the scope are not needed. command may have Python code.
-func (l List) NewFinder(scope *deps.Scope, command []string) *Finder {
-	if len(l) == 0 {
-		return nil
+// Take returns the set of this process. Tasks do not inherit it.
+func Take() (s Set, err error) {
+	file, names := os.Getenv(Variable), os.Getenv(NamesVariable)
+	_, _ = os.Unsetenv(Variable), os.Unsetenv(NamesVariable) // the names are valid
+	var data []byte
+	if file != "" {
+		data, err = os.ReadFile(file)
 	}
-	paths, names := map[string]bool{}, map[string][]string{}
+	return Set{strings.FieldsFunc(string(data), func(r rune) bool { return r == 0 }), strings.Fields(names)}, err
+}
+
+// Behind returns the paths that this machine lacks, with the directories that it lacks too.
+func (l List) Behind() deps.Behind {
+	paths, names := map[string]deps.Absence{}, map[string][]string{}
 	for _, p := range l {
-		for ; p != path.Dir(p) && !paths[p] && scope.Counts(p, 0); p = path.Dir(p) {
+		for ; p != path.Dir(p) && paths[p] == deps.Intended; p = path.Dir(p) {
 			if _, err := os.Lstat(p); err == nil {
 				break
 			}
-			paths[p], names[path.Dir(p)] = true, append(names[path.Dir(p)], path.Base(p))
+			paths[p], names[path.Dir(p)] = deps.Unsent, append(names[path.Dir(p)], path.Base(p))
 		}
 	}
-	return &Finder{deps.MissFinder{
-		Names:    func(dir string) []string { return names[dir] },
-		Absent:   func(p string) bool { return paths[p] },
-		Unlisted: func(string, deps.Listing, bool) bool { return true },
-		Python:   deps.NewPythonCode(scope, command),
-	}}
-}
-
-// Check returns a [deps.MissedError] if a task has looked for one. t may be nil.
-func (f *Finder) Check(t *deps.Trace) error {
-	if f == nil || t == nil {
-		return nil
-	}
-	if needed := f.misses.Add(t, false); needed != "" {
-		return &deps.MissedError{Path: needed}
-	}
-	return nil
+	return deps.Behind{Names: func(dir string) []string { return names[dir] }, Absence: func(p string) deps.Absence { return paths[p] }}
 }

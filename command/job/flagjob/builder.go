@@ -20,6 +20,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/jobfiles"
 	"github.com/sheaf-run/agent/userfiles/userfile"
+	"github.com/sheaf-run/agent/userfiles/withheld"
 )
 
 // Builder builds one job. Set UI, bind the flags that the command has, and call Build or Load once they are parsed.
@@ -39,6 +40,8 @@ type Builder struct {
 	Env map[string]string
 	// SecretFiles are those of -secret. They never travel.
 	SecretFiles []string
+	// Withheld is what stayed on the machine of the user of -via.
+	Withheld withheld.Set
 	// IsLasting means that a standing cluster will store the job, so that it must contain no secrets.
 	IsLasting bool
 	// Local means that the job runs on this machine, so a missing program is an error.

@@ -1,17 +1,17 @@
 package flagjob
 
 import (
+	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/lazy"
+	"github.com/sheaf-run/agent/userfiles/deps"
 	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
@@ -25,27 +25,13 @@ func AddTaskEnv(task *sheaf.Task, env map[string]string) {
 	task.Env = merged
 }
 
-// Script is code that may read variables.
-type Script struct {
-	Text    string
-	IsShell bool
-}
-
-// NewScript returns the script in a file. Its text is "" if the file is no code.
-func NewScript(name, text string) Script {
-	if isCode := scriptscan.HasCodeExt(name) || strings.HasPrefix(text, "#!"); !isCode || strings.Contains(text, "\x00") {
-		return Script{}
-	}
-	return Script{text, scriptscan.IsShell(name, text)}
-}
-
 var pathWord = lazy.Regexp(`[^\s;|&<>()'"=,]+`)
 
 // CommandScripts returns a command, the exported functions that it calls, and the scripts below the working directory that it names,
 // with those that they include.
-func CommandScripts(args []string) []Script {
+func CommandScripts(args []string) []*scriptscan.Script {
 	text := strings.Join(slices.AppendSeq(slices.Clone(args), maps.Values(shellscript.ExportedFunctions(args))), "\n")
-	scripts := []Script{{text, true}}
+	scripts := []*scriptscan.Script{scriptscan.NewCommand(text)}
 	seen := map[string]bool{}
 	for names := slices.Concat(pathWord.FindAllString(text, -1), args); len(names) > 0; names = names[1:] {
 		name := filepath.Clean(names[0])
@@ -53,7 +39,7 @@ func CommandScripts(args []string) []Script {
 			continue
 		}
 		seen[name] = true
-		if script := NewScript(name, scriptscan.ReadText(name)); script.Text != "" {
+		if script := scriptscan.NewScript(name, scriptscan.ReadText(name)); script != nil {
 			scripts, names = append(scripts, script), append(names, includes(name, script)...)
 		}
 	}
@@ -63,7 +49,7 @@ func CommandScripts(args []string) []Script {
 var sourced = lazy.Regexp(`(?m)^\s*(?:\.|source)\s+["']?([^\s;|&"']+)`)
 
 // includes returns the files that a script may source or import. The variables of those that it merely mentions may not matter.
-func includes(name string, script Script) (names []string) {
+func includes(name string, script *scriptscan.Script) (names []string) {
 	for _, m := range sourced.FindAllStringSubmatch(script.Text, -1) {
 		names = append(names, m[1], filepath.Join(filepath.Dir(name), filepath.Base(m[1])))
 	}
@@ -73,24 +59,30 @@ func includes(name string, script Script) (names []string) {
 	return names
 }
 
-// CheckVariables returns an error if scripts read a variable that the caller has exported, and that tasks do not get. Its value may be
-// secret, so it is never sent unasked.
-func CheckVariables(scripts []Script, isSent func(name string) bool) error {
-	var names []string
-	for _, script := range scripts {
-		for _, name := range envvar.Read(script.Text, script.IsShell) {
-			if os.Getenv(name) == "" || isSent(name) || envvar.IsAmbient(name) || envvar.IsLogin(name) || slices.Contains(names, name) {
-				continue
-			}
-			if !slices.ContainsFunc(scripts, func(s Script) bool { return envvar.IsAssigned(s.Text, name) }) {
-				names = append(names, name)
-			}
+// TaskScripts returns the command of a task, the functions that it calls, and the scripts that travel with it.
+func TaskScripts(task *sheaf.Task) []*scriptscan.Script {
+	var texts []string
+	args, _ := task.Config["args"].([]any)
+	for _, arg := range args {
+		texts = append(texts, fmt.Sprint(arg))
+	}
+	texts = slices.AppendSeq(texts, maps.Values(shellscript.ExportedFunctions([]string{fmt.Sprint(task.Config)})))
+	scripts := []*scriptscan.Script{scriptscan.NewCommand(texts...)}
+	for _, f := range task.Files {
+		if script := scriptscan.NewScript(f.Path, string(f.Data)); script != nil {
+			scripts = append(scripts, script)
 		}
 	}
+	return scripts
+}
+
+// CheckVariables returns an error if scripts read one of the caller's variables that tasks do not get. Its value may be secret, so it is
+// never sent unasked.
+func CheckVariables(scripts []*scriptscan.Script, unsent []string) error {
+	names := scriptscan.ReadVariables(scripts, unsent)
 	if len(names) == 0 {
 		return nil
 	}
-	return exit.Usagef("tasks read $%s, which you have set but which they do not get\n"+
-		"to send your value, add -env %s; to let tasks have their own, write env -u %s before the command",
-		strings.Join(names, ", $"), strings.Join(names, " -env "), strings.Join(names, " -u "))
+	return exit.Usagef("tasks read $%s, which you have set but which they do not get\n%s", strings.Join(names, ", $"),
+		deps.VariablesHint(names...))
 }

@@ -126,12 +126,16 @@ func (b *Builder) attachPath(t *sheaf.Task, dir, p string) error {
 	if err != nil {
 		return err
 	}
+	root, rules, err := b.openRules(p, dir)
+	if err != nil {
+		return err
+	}
 	for _, f := range files {
 		below, _ := filepath.Rel(taskPath, filepath.FromSlash(f.Path)) // both are relative
 		switch isStored := jobfiles.IsAnyOf(filepath.Join(p, below), b.SecretFiles); {
 		case isStored && below == ".":
 			return errSecretFile
-		case isStored || below != "." && ignore.HasSecretBelow(p, below):
+		case isStored || below != "." && rules.EnclosingSecret(filepath.Join(root, below)) != "":
 			b.fileHints = append(b.fileHints, fmt.Sprintf("the secret file %q was not sent; a task gets secrets by a secret block", f.Path))
 			continue
 		}
@@ -140,6 +144,17 @@ func (b *Builder) attachPath(t *sheaf.Task, dir, p string) error {
 		}
 	}
 	return nil
+}
+
+// openRules returns the absolute path and the rules of a directory that is sent in a job, with the secrets that those of project list.
+func (b *Builder) openRules(dir, project string) (root string, rules *ignore.Rules, err error) {
+	if root, err = filepath.Abs(dir); err == nil {
+		rules, err = ignore.OpenWithin(root, project)
+	}
+	if err == nil && b.IsLasting {
+		rules.ForgetListed()
+	}
+	return root, rules, err
 }
 
 // addTaskFile adds a file to a task, unless it has that file already. Another file with the same path is an error.
@@ -185,6 +200,11 @@ func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
 func findUnsentFiles(j *sheaf.Job, t *sheaf.Task, dir string) (found []string) {
 	const maxNameBytes = 255
 	links := jobfiles.LinkNames(j, t)
+	isSecret := func(name string) bool {
+		root, _ := filepath.Abs(dir) // the file was just found there
+		rules, err := ignore.OpenConfined(root)
+		return err != nil || rules.EnclosingSecret(filepath.Join(root, name)) != ""
+	}
 	args, _ := t.Config["args"].([]any)
 	for _, a := range args {
 		template, _ := a.(string)
@@ -198,7 +218,7 @@ func findUnsentFiles(j *sheaf.Job, t *sheaf.Task, dir string) (found []string) {
 				continue
 			}
 			isKnown := slices.Contains(found, name) || jobfiles.Index(t.Files, name) >= 0 || jobfiles.Enclosing(links, name) != ""
-			if !isKnown && !ignore.HasSecretBelow(dir, name) && jobfiles.IsRegular(filepath.Join(dir, name)) {
+			if !isKnown && jobfiles.IsRegular(filepath.Join(dir, name)) && !isSecret(name) {
 				found = append(found, name)
 			}
 		}

@@ -132,10 +132,13 @@ func eachJob(jobs []*sheaf.Job, do func(*sheaf.Job) error) error {
 }
 
 func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) (*jobfiles.Dir, error) {
-	filter, err := ignore.NewFilter(src.Dir)
+	rules, err := ignore.Open(src.Dir)
+	if err != nil {
+		return nil, err
+	}
 	options := jobfiles.Options{Local: local, ResultDir: b.ResultDir, VarFiles: b.vars.files, LinkEnvironments: b.LinkEnvironments,
 		SecretFiles: b.SecretFiles, IsLasting: b.IsLasting}
-	return jobfiles.NewDir(src, jobs, filter, options), err
+	return jobfiles.NewDir(src, jobs, rules, options), nil
 }
 
 // Environments returns the absolute paths of the environments that [Builder.LinkEnvironments] has found.

@@ -1,11 +1,8 @@
 package flagjob
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,29 +12,22 @@ import (
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deps"
+	"github.com/sheaf-run/agent/userfiles/ignore"
 	"github.com/sheaf-run/agent/userfiles/jobfiles"
 )
 
 // Missed finds the files next to a jobspec that the tasks of a job have looked for, but that were not sent with it.
 type Missed struct {
-	deps.MissFinder
-	dir    *jobfiles.Dir
-	job    *sheaf.Job
-	paths  map[string]bool
-	secret string // the first secret file that a task has looked for
+	*deps.Missed
+	dir      *jobfiles.Dir
+	job      *sheaf.Job
+	withheld deps.Behind // by -via
 }
 
 // NewMissed returns an empty Missed for a job of the file that was loaded.
 func (b *Builder) NewMissed(job *sheaf.Job) *Missed {
-	m := &Missed{dir: b.dir, job: job, paths: map[string]bool{}}
-	m.Unlisted = func(name string, l deps.Listing, failed bool) bool { m.addUnlisted(name, l, failed); return false }
-	m.Absent = func(name string) bool { m.add(name, true); return false } // the job runs again with the file
-	m.Names = func(dir string) []string {
-		if !m.isBeside(dir) {
-			return nil
-		}
-		return deps.Disk{}.Names(filepath.Join(m.dir.Path, dir))
-	}
+	m := &Missed{dir: b.dir, job: job, withheld: b.Withheld.Paths.Behind()}
+	m.Missed = deps.NewMissed(deps.Behind{Names: m.names, Absence: m.absence}, nil, TaskScripts(&job.Task)...)
 	return m
 }
 
@@ -48,44 +38,41 @@ func (m *Missed) isBeside(name string) bool {
 		!slices.Contains(jobfiles.LinkNames(m.job, &m.job.Task), top)
 }
 
-// addUnlisted adds a path that a task has not seen in a listing. Where Python lists for modules, only those count, after a failure.
-func (m *Missed) addUnlisted(name string, l deps.Listing, failed bool) {
-	if !l.Python || failed && deps.IsModule(name) {
-		m.add(name, false)
-	}
+// fromWorkDir returns the path of a name relative to the working directory, as -via knows it.
+func (m *Missed) fromWorkDir(name string) string {
+	return jobfiles.RelativeDir(".", filepath.Join(m.dir.Path, name))
 }
 
-// add adds a path. isNamed means that the task has asked for it by its name.
-func (m *Missed) add(name string, isNamed bool) {
+func (m *Missed) isWithheld(name string) bool {
+	return m.withheld.Absence(m.fromWorkDir(name)) != deps.Intended
+}
+
+func (m *Missed) names(dir string) []string {
+	if !m.isBeside(dir) {
+		return nil
+	}
+	return append(deps.Disk{}.Names(filepath.Join(m.dir.Path, dir)), m.withheld.Names(m.fromWorkDir(dir))...)
+}
+
+func (m *Missed) absence(name string) deps.Absence {
 	if !m.isBeside(name) {
-		return
+		return deps.Intended
 	}
-	info, err := os.Stat(filepath.Join(m.dir.Path, name))
-	if err != nil || m.dir.Ignores(name, info.IsDir()) {
-		return
+	if _, err := os.Stat(filepath.Join(m.dir.Path, name)); err != nil {
+		return m.withheld.Absence(m.fromWorkDir(name))
 	}
-	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
-		if m.dir.Ignores(dir, true) {
-			return
-		}
+	switch m.dir.Kind(name) {
+	case ignore.Forbidden:
+		return deps.Intended
+	case ignore.Tool:
+		return deps.OfTool
+	default:
+		return deps.Unsent
 	}
-	if m.dir.EnclosingSecret(name) != "" {
-		if isNamed {
-			m.secret = cmp.Or(m.secret, name)
-		}
-		return
-	}
-	if info.IsDir() {
-		name += "/"
-	}
-	m.paths[name] = true
 }
-
-// Paths returns the missed files, and the directories with a final slash.
-func (m *Missed) Paths() []string { return slices.Sorted(maps.Keys(m.paths)) }
 
 // AttachMissed adds files next to the jobspec to the task of a job, and returns those that were new. It leaves out directories, secrets,
-// and what does not fit.
+// the files of tools, and what does not fit.
 func (b *Builder) AttachMissed(job *sheaf.Job, names []string) (added []string) {
 	if b.dir == nil {
 		return nil
@@ -102,13 +89,12 @@ func (b *Builder) AttachMissed(job *sheaf.Job, names []string) (added []string) 
 	return added
 }
 
-// Err returns an error if a task has looked for a secret file. Its result may be that of missing settings.
+// Err returns an error if a task has asked for a file that it needs. Its result may be that of missing settings.
 func (m *Missed) Err() error {
-	if m.secret == "" {
-		return nil
+	if _, needed := m.Paths(); len(needed) > 0 {
+		return exit.Errorf(exit.RunFailed, "%s", m.describe(needed))
 	}
-	return exit.Errorf(exit.RunFailed, "job %[1]q looked for the secret file %[2]q, which was not sent\n"+
-		"give its task a secret block, or add file %[2]q {}; if it does not need the file, list that in .sheafignore", m.job.Name, m.secret)
+	return nil
 }
 
 // MayMissFiles reports whether the tasks of a job could look for a file next to the jobspec that does not travel with it.
@@ -117,27 +103,44 @@ func (b *Builder) MayMissFiles(job *sheaf.Job) bool {
 		return false
 	}
 	entries, _ := os.ReadDir(b.dir.Path) // then there is nothing to send
-	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		name := e.Name()
-		return !b.dir.IsOwn(name) && !b.dir.Ignores(name, e.IsDir()) && jobfiles.Index(job.Task.Files, name) < 0 &&
-			!slices.Contains(jobfiles.LinkNames(job, &job.Task), name)
+	m := &Missed{dir: b.dir, job: job, withheld: b.Withheld.Paths.Behind()}
+	return len(b.Withheld.Paths) > 0 || slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		return jobfiles.Index(job.Task.Files, e.Name()) < 0 && m.absence(e.Name()) == deps.Unsent
 	})
 }
 
 // Warning returns the warning about the missed files, or "".
 func (m *Missed) Warning() string {
-	paths := m.Paths()
-	if len(paths) == 0 {
-		return ""
+	if all, _ := m.Paths(); len(all) > 0 {
+		return m.describe(all)
 	}
+	return ""
+}
+
+// describe names some missed paths, with the remedy for the first.
+func (m *Missed) describe(paths []string) string {
 	var names phrase.Examples
 	for _, name := range paths {
+		if info, err := os.Stat(filepath.Join(m.dir.Path, name)); err == nil && info.IsDir() {
+			name += "/"
+		}
 		names.Add(name)
 	}
-	remedy := fmt.Sprintf("add file %q {} to its task", paths[0])
-	if m.job.Task.IsShell() {
-		remedy = "add the comment # " + phrase.Escape(phrase.ShellQuote(paths[0])) + " to its shell"
-	}
 	return fmt.Sprintf("job %q looked for files that are next to the jobspec, but were not sent: %s\n"+
-		"%s, or make large ones an input; list those that it does not need in .sheafignore", m.job.Name, names, remedy)
+		"%s; list those that it does not need in .sheafignore", m.job.Name, names, m.remedy(paths[0]))
+}
+
+func (m *Missed) remedy(name string) string {
+	info, err := os.Stat(filepath.Join(m.dir.Path, name))
+	switch {
+	case m.isWithheld(name):
+		return "add -with " + phrase.ShellQuote(m.fromWorkDir(name))
+	case m.dir.Kind(name) == ignore.Secret:
+		return fmt.Sprintf("%[1]q looks like a secret: give its task a secret block, or add file %[1]q {}", name)
+	case m.dir.Kind(name) == ignore.Tool, err == nil && info.Size() > jobspec.MaxFileBytes:
+		return fmt.Sprintf("make %q an input", name)
+	case err == nil && info.IsDir() && m.job.Task.IsShell():
+		return "add the comment # " + phrase.Escape(phrase.ShellQuote(name+"/")) + " to its shell, or make large ones an input"
+	}
+	return fmt.Sprintf("add file %q {} to its task, or make large ones an input", name)
 }

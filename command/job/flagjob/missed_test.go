@@ -50,20 +50,18 @@ func TestMissed(t *testing.T) {
 		"modules, failed":   {listing("lib", "m.py", true), true, `"lib/n.py"`},
 	} {
 		m := b.NewMissed(job)
-		m.Add(c.trace, c.failed)
+		_ = m.Add(c.trace, c.failed)
 		_, got, _ := strings.Cut(m.Warning(), "were not sent: ")
 		if got, _, _ = strings.Cut(got, "\n"); got != c.want {
 			t.Errorf("%s: got %q, want the names %s", name, m.Warning(), c.want)
 		}
 	}
 
-	m := b.NewMissed(job)
-	m.Add(probing("my b"), false)
-	if got, want := m.Warning(), "add the comment # 'my b' to its shell"; !strings.Contains(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	job.Task.Config = map[string]any{"command": "tool"}
-	if got, want := m.Warning(), `add file "my b" {} to its task`; !strings.Contains(got, want) {
-		t.Errorf("without a shell: got %q, want %q", got, want)
+	for name, want := range map[string]string{"my b": `add file "my b" {} to its task`, "d": "add the comment # d/ to its shell"} {
+		m := b.NewMissed(job)
+		_ = m.Add(probing(name), false)
+		if err := m.Err(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }

@@ -17,15 +17,25 @@ import (
 // missedFile in the state has, by job, the files next to the jobspec that tasks have looked for although no script names them.
 const missedFile = "missed-files"
 
-// MissedFiles lets a job whose tasks have missed files run once more with those, and so the jobs after it. A nil value does nothing.
+// MissedFiles lets a job whose tasks have missed files run once more with those, and so the jobs after it. What they miss after that fails
+// the command. A nil value does nothing.
 type MissedFiles struct {
 	builder *flagjob.Builder
 	path    string // of missedFile; "" without a state
 
 	known     map[string][]string      // by job
-	completed map[string]bool          // the jobs that have got further files in this command
+	completed map[string]bool          // the jobs that get no further files in this command
 	kept      map[string]sheaf.RunStub // by job: the runs that the next submission does not repeat
 	traces    map[sheaf.RunID]*traceReport
+}
+
+// CheckMissedFiles returns the MissedFiles of runs that outlast their command: it submits nothing again. b has loaded the jobs.
+func CheckMissedFiles(b *flagjob.Builder, jobs []*sheaf.Job) *MissedFiles {
+	m := AttachKnownFiles(b, jobs, nil)
+	for _, job := range jobs {
+		m.completed[job.Name] = true
+	}
+	return m
 }
 
 // AttachKnownFiles gives jobs the files that they have missed in earlier commands. b has loaded them. state may be nil.
@@ -88,16 +98,18 @@ func (p *Pipeline) AttachMissed(ctx context.Context, runs []sheaf.RunSummary) (n
 				return false, err
 			}
 		}
-		if err := m.traces[s.ID].missed.Err(); err != nil {
-			return false, err
-		}
+		missed := m.traces[s.ID].missed
 		var added []string
-		if !m.completed[job.Name] {
-			added = m.builder.AttachMissed(job, m.traces[s.ID].missed.Paths())
+		if paths, _ := missed.Paths(); !m.completed[job.Name] {
+			added = m.builder.AttachMissed(job, paths)
 		}
 		if len(added) > 0 {
 			m.known[job.Name], m.completed[job.Name] = append(m.known[job.Name], added...), true
 		} else if !p.awaitsRerun(job, m.kept) {
+			if err := missed.Err(); err != nil && s.Status == sheaf.RunSucceeded { // a failure has a warning
+				m.save()
+				return false, err
+			}
 			m.kept[job.Name] = s.RunStub
 		}
 	}
@@ -124,7 +136,7 @@ func (p *Pipeline) MissesFiles(job *sheaf.Job) func(api.Ended) bool {
 	r, checked := &traceReport{job: job, missed: p.Missed.builder.NewMissed(job)}, 0
 	return func(e api.Ended) bool {
 		_ = r.add(e) // it returns no error
-		paths := r.missed.Paths()
+		paths, _ := r.missed.Paths()
 		isNew := len(paths) > checked
 		checked = len(paths)
 		trial := *job

@@ -27,8 +27,8 @@ func (p *Pipeline) readTraces(ctx context.Context, job *sheaf.Job, s sheaf.RunSu
 	if !hasEndedTasks || !deps.FindsMisses(job) {
 		return r, nil
 	}
-	r.isSilent = true
-	return r, p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: true}, r.add)
+	r.isSilent = p.IsOwned
+	return r, p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: p.IsOwned}, r.add)
 }
 
 func (r *traceReport) add(e api.Ended) error {
@@ -39,7 +39,7 @@ func (r *traceReport) add(e api.Ended) error {
 		if e.State != sheaf.PartitionReused {
 			r.gap = cmp.Or(r.gap, trace.Warning())
 		}
-		r.missed.Add(trace, e.State == sheaf.PartitionFailed)
+		_ = r.missed.Add(trace, e.State == sheaf.PartitionFailed) // Err has all paths
 	}
 	return nil
 }

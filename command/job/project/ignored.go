@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/lazy"
+	"github.com/sheaf-run/agent/sheaf/subpath"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/ignore"
@@ -27,8 +28,15 @@ type result struct {
 	info fs.FileInfo
 }
 
-// addTracked adds the files and submodules that Git tracks although they are ignored or hidden.
+// addTracked adds the secrets that .sheafignore lists, and the files and submodules that Git tracks although they are ignored or hidden.
 func (w *walker) addTracked() error {
+	for _, name := range w.rules.Listed() {
+		if p := w.tree.PathOf(name); subpath.Within(name, w.tree.Local(w.root)) {
+			if err := w.addTrackedPath(p); err != nil {
+				return err
+			}
+		}
+	}
 	if !w.ignoredAny {
 		return nil
 	}
@@ -51,10 +59,7 @@ func (w *walker) addTrackedPath(p string) error {
 		return nil
 	}
 	_, known := w.tree.entries[p]
-	if known || w.isExcluded(p) || w.hasExcludedAncestor(p) {
-		return nil
-	}
-	if w.rules.Forbids(w.tree.Local(p), info.IsDir()) || w.tree.leadsToSecret(p) {
+	if known || w.isExcluded(p) || w.hasExcludedAncestor(p) || w.rules.Kind(w.tree.Local(p)) > ignore.Private {
 		return nil
 	}
 	return w.addIncluded(p, info)
@@ -67,7 +72,7 @@ func (w *walker) isExcluded(p string) bool {
 
 func (w *walker) hasExcludedAncestor(p string) bool {
 	for dir := path.Dir(p); dir != w.root && !IsAncestor(dir); dir = path.Dir(dir) {
-		if w.isExcluded(dir) || ignore.IsToolDir(w.tree.Local(dir)) {
+		if w.isExcluded(dir) {
 			return true
 		}
 	}
@@ -118,7 +123,7 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 		w.builder.journals = append(w.builder.journals, p)
 	}
 	switch name := w.tree.Local(p); {
-	case info.IsDir() && (ignore.IsToolDir(name) || ignore.IsSecret(name, info)):
+	case info.IsDir() && (ignore.IsToolDir(name) || w.rules.IsSecret(name, info)):
 	case info.IsDir() && strings.HasPrefix(info.Name(), workdir.ReservedPrefix): // Python deletes its results there at any time
 	case info.IsDir() && hiddenName.MatchString(strings.TrimPrefix(p, w.root+"/")):
 		w.hiddenDirs = append(w.hiddenDirs, p)

@@ -1,7 +1,6 @@
 package project
 
 import (
-	"maps"
 	"os"
 	"path"
 	"slices"
@@ -10,73 +9,51 @@ import (
 	"github.com/sheaf-run/agent/sheaf/subpath"
 	"github.com/sheaf-run/agent/userfiles/deps"
 	"github.com/sheaf-run/agent/userfiles/ignore"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
-// maxMissed bounds the paths that are kept. A warning names only a few.
-const maxMissed = 1000
-
-// Missed finds the user's files that tasks have looked for, but that did not travel. Add a trace before the task's files are moved into
-// place.
+// Missed finds the user's files that tasks have looked for, but that did not travel.
 type Missed struct {
-	deps.MissFinder
+	*deps.Missed
 	tree  *Tree
-	scope *deps.Scope
-	paths map[string]bool
+	out   string
 	stems map[string]bool // of the items, with their directories; nil until it is needed
 }
 
-// NewMissed returns an empty Missed for a complete tree. Paths outside the scope are never missed. command may have Python code.
-func (t *Tree) NewMissed(scope *deps.Scope, command ...string) *Missed {
-	m := &Missed{tree: t, scope: scope, paths: map[string]bool{}}
-	m.Names = func(dir string) []string {
-		if path.IsAbs(dir) { // no flag sends files there
-			return nil
-		}
-		return deps.Disk{}.Names(t.Local(dir))
+// NewMissed returns an empty Missed for a complete tree. Paths outside the scope are never missed, nor those in out, which may be "".
+func (t *Tree) NewMissed(scope *deps.Scope, out string, command ...string) *Missed {
+	m := &Missed{tree: t}
+	if p := t.PathOf(out); out != "" && !IsAncestor(p) {
+		m.out = p
 	}
-	m.Absent, m.Unlisted, m.Python = m.addAbsent, m.addUnlisted, deps.NewPythonCode(scope, command)
+	names := func(dir string) []string { return deps.Disk{}.Names(t.Local(dir)) }
+	m.Missed = deps.NewMissed(deps.Behind{Names: names, Absence: m.absence}, scope, scriptscan.NewCommand(command...))
 	return m
 }
 
-func (m *Missed) addAbsent(p string) (isNeeded bool) {
-	if m.tree.SendsToAll(p) || !m.isMissed(p) { // a worker may have deleted it
-		return false
-	}
-	m.note(p)
-	return m.isNeeded(p)
-}
-
-// addUnlisted adds a path that a task has not seen in a directory. Python lists the directories of its modules at every start, so there
-// the warning names only the kinds of file that the task has read, and modules if it has failed.
-func (m *Missed) addUnlisted(p string, l deps.Listing, failed bool) (isNeeded bool) {
-	switch t := m.tree; {
-	case t.SendsToAll(p), t.omitted[p] && (l.Python || t.isDir(p) && !t.Sends(p)): // the directory may be -o
-		return false
-	case t.omitted[p] && len(m.paths) == maxMissed, ignore.IsToolDir(t.Local(p)), !m.isMissed(p):
-		return false
-	}
-	if !l.Python || slices.Contains(l.Extensions, path.Ext(p)) || failed && m.isImportable(p) {
-		m.note(p)
-	}
-	return m.isNeeded(p) && !m.isNamedAfterItem(p)
-}
-
-func (m *Missed) note(p string) {
-	if len(m.paths) < maxMissed {
-		m.paths[p] = true
-	}
-}
-
-// isNeeded reports whether a task fails for a missed path. Programs look for the directories of tools wherever they run, and each task
-// is meant to see only its own items.
-func (m *Missed) isNeeded(p string) bool {
+func (m *Missed) absence(p string) deps.Absence {
 	t := m.tree
-	for ; !IsAncestor(p); p = path.Dir(p) {
-		if e, isSent := t.entries[p]; isSent && e.Layer == Own || t.omitted[p] || t.partitionPaths[p] || ignore.IsToolDir(t.Local(p)) {
-			return false
+	switch {
+	case t.SendsToAll(p), IsAncestor(p): // a worker may have deleted it
+		return deps.Intended
+	case t.omitted[p] && p != m.out && !t.isForbidden(p, false): // a listing may lack millions of items
+		return deps.OfItem
+	case m.out != "" && subpath.Within(p, m.out), !m.isMissed(p):
+		return deps.Intended
+	}
+	why := deps.Unsent
+	for above := p; !IsAncestor(above); above = path.Dir(above) {
+		if ignore.IsToolDir(t.Local(above)) {
+			return deps.OfTool
+		}
+		if e, isSent := t.entries[above]; isSent && e.Layer == Own || t.omitted[above] || t.partitionPaths[above] {
+			why = deps.OfItem
 		}
 	}
-	return true
+	if m.isNamedAfterItem(p) {
+		return deps.OfItem
+	}
+	return why
 }
 
 // isNamedAfterItem reports whether a file belongs to an item, like a.tfw to a.tif.
@@ -90,20 +67,10 @@ func (m *Missed) isNamedAfterItem(p string) bool {
 	return m.stems[path.Join(path.Dir(p), deps.Stem(p))]
 }
 
-func (m *Missed) isImportable(p string) bool {
-	return deps.IsModule(p) || ignore.HasMarker(m.tree.Local(p), "__init__.py")
-}
-
 // isMissed reports whether the user had a path at the submission, no run has returned it, and it is not absent on purpose.
 func (m *Missed) isMissed(p string) bool {
-	if path.IsAbs(p) || !m.scope.Counts(p, 0) {
-		return false
-	}
 	info, err := os.Stat(m.tree.Local(p))
-	if err != nil || IsAncestor(p) || m.tree.IsStream(info) || m.tree.ChangedSinceStart(p) {
-		return false
-	}
-	if slices.ContainsFunc(m.tree.rules, func(r *ignore.Rules) bool { return r.Forbids(m.tree.Local(p), info.IsDir()) }) {
+	if err != nil || m.tree.IsStream(info) || m.tree.ChangedSinceStart(p) || m.tree.isForbidden(p, info.IsDir()) {
 		return false
 	}
 	if info.IsDir() {
@@ -132,12 +99,10 @@ func (t *Tree) hasOnlyResults(dir string) bool {
 	return true
 }
 
-// Forget keeps a path out of the warning, because an error names it.
-func (m *Missed) Forget(p string) { delete(m.paths, p) }
-
-// Warning returns the warning about the missed files, or "".
-func (m *Missed) Warning() string {
-	paths := slices.Sorted(maps.Keys(m.paths))
+// Warning returns the warning about the missed files, except for one that an error names, or "".
+func (m *Missed) Warning(except string) string {
+	paths, _ := m.Paths()
+	paths = slices.DeleteFunc(paths, func(p string) bool { return p == except })
 	if len(paths) == 0 {
 		return ""
 	}

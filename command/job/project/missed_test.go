@@ -2,7 +2,6 @@ package project
 
 import (
 	"errors"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -38,7 +37,7 @@ func newMissed(t *testing.T) *Missed {
 	_, errA := b.AddItem("in/a")
 	_, errB := b.AddItem("in/b")
 	must(t, errors.Join(errA, errB, b.AddProject(".", true)))
-	return tree.NewMissed(&deps.Scope{Dir: tree.workDir, Ignore: []string{"quiet"}})
+	return tree.NewMissed(&deps.Scope{Dir: tree.workDir, Ignore: []string{"quiet"}}, "out", "sh", "run.sh")
 }
 
 // absent returns accesses to paths that a task did not find.
@@ -85,10 +84,39 @@ func TestMissed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newMissed(t)
 			for _, trace := range c.traces {
-				m.Add(trace, c.failed)
+				_ = m.Add(trace, c.failed)
 			}
-			if got := slices.Sorted(maps.Keys(m.paths)); !slices.Equal(got, c.want) || (m.Warning() == "") != (c.want == nil) {
-				t.Errorf("got %q and the warning %q, want %q", got, m.Warning(), c.want)
+			if got, _ := m.Paths(); !slices.Equal(got, c.want) || (m.Warning("") == "") != (c.want == nil) {
+				t.Errorf("got %q and the warning %q, want %q", got, m.Warning(""), c.want)
+			}
+		})
+	}
+}
+
+// TestWhatFailsATask: tasks succeeded although they had asked for the item of another, by its name or by a glob.
+func TestWhatFailsATask(t *testing.T) {
+	items, modules := deps.Listing{Dir: "in"}, deps.Listing{Dir: "in", Python: true}
+	for name, c := range map[string]struct {
+		trace      *deps.Trace
+		code, want string
+	}{
+		"another item":            {trace: probed("in/b"), want: "in/b"},
+		"in -o":                   {trace: probed("out/old")},
+		"in an environment":       {trace: probed("v/pyvenv.cfg")},
+		"listing":                 {trace: listed(items, "a"), code: "gdalinfo $1"},
+		"listing and a glob":      {trace: listed(items, "a"), code: "cat in/*", want: "in/b"},
+		"glob in a comment":       {trace: listed(items, "a"), code: "ls # in/*"},
+		"bare glob":               {trace: listed(items, "a"), code: "ls *"},
+		"glob without a listing":  {trace: probed(), code: "cat in/*"},
+		"Python lists for module": {trace: listed(modules, "a"), code: "cat in/*"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMissed(t)
+			create(t, map[string]string{"run.sh": c.code})
+			c.trace.Accesses = append(c.trace.Accesses, deps.Access{Path: "run.sh", Use: deps.Opened, Stamp: deps.Stamp{Kind: deps.File}})
+			got := new(deps.MissedError)
+			if errors.As(m.Add(c.trace, false), &got); got.Path != c.want {
+				t.Errorf("got %q missed, want %q", got.Path, c.want)
 			}
 		})
 	}
@@ -98,17 +126,17 @@ func TestLaterFileIsNotMissed(t *testing.T) {
 	m := newMissed(t)
 	time.Sleep(50 * time.Millisecond) // the clock of the file system lags
 	create(t, map[string]string{"later": ""})
-	if m.Add(probed("later"), false); m.Warning() != "" {
-		t.Errorf("got %q, want no warning", m.Warning())
+	if err := m.Add(probed("later"), false); err != nil || m.Warning("") != "" {
+		t.Errorf("got %q, want no warning", m.Warning(""))
 	}
 }
 
 // TestMissedWarning: the remedy sends several files by their directory, and can be pasted.
 func TestMissedWarning(t *testing.T) {
 	m := newMissed(t)
-	m.Add(probed("gen/a", "gen/c", "gen/sub/b", "local.ini", "my data.csv"), false)
+	_ = m.Add(probed("gen/a", "gen/c", "gen/sub/b", "local.ini", "my data.csv"), false)
 	for _, want := range []string{`"gen/a", "gen/c", "gen/sub/b" and 2 more`, "add -with gen -with local.ini -with 'my data.csv';"} {
-		if got := m.Warning(); !strings.Contains(got, want) {
+		if got := m.Warning(""); !strings.Contains(got, want) {
 			t.Errorf("got %q, want it to contain %q", got, want)
 		}
 	}

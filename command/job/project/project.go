@@ -49,6 +49,7 @@ func (b *Builder) AddProject(dir string, limited bool) error {
 	if err != nil {
 		return err
 	}
+	b.tree.ownRules.AddListed(w.rules)
 	w.searchIgnored()
 	if err := w.addResults(); err != nil {
 		return err

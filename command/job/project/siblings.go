@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
-	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 
 // AddSiblings is AddItem for up to limit small files that are named after an item and lie beside it, such as a.log for a.txt, and that do
@@ -58,12 +57,7 @@ func (b *Builder) mayTravelAsSibling(p string) bool {
 	if err != nil || info.Size() > maxPrivateBytes || b.tree.IsStream(info) {
 		return false
 	}
-	return !ignore.IsSecret(name, info) && !b.isForbidden(p) && CanOpen(name, os.O_RDONLY)
-}
-
-// isForbidden reports whether the .sheafignore of any project excludes a file.
-func (b *Builder) isForbidden(p string) bool {
-	return slices.ContainsFunc(b.tree.rules, func(r *ignore.Rules) bool { return r.Forbids(b.tree.Local(p), false) })
+	return !b.tree.ownRules.IsSecret(name, info) && !b.tree.isForbidden(p, false) && CanOpen(name, os.O_RDONLY)
 }
 
 // addIgnoredJournals adds the ignored journals of the databases that all tasks get.
@@ -71,7 +65,7 @@ func (b *Builder) addIgnoredJournals() error {
 	for _, p := range b.journals {
 		database, sent := b.tree.entries[sheaf.JournalOf(p)]
 		isSentToAll := sent && database.Layer != Own && database.Mode.IsRegular()
-		if !isSentToAll || b.isForbidden(p) {
+		if !isSentToAll || b.tree.isForbidden(p, false) {
 			continue
 		}
 		if err := b.addForAll(p, Private); err != nil {

@@ -66,6 +66,7 @@ type Tree struct {
 
 	partitionPaths map[string]bool // what the values of single partitions name; no part of the project
 	rules          []*ignore.Rules // of the projects
+	ownRules       *ignore.Rules   // of the working directory, which need not be a project
 }
 
 // New returns an empty tree for the working directory.
@@ -78,6 +79,9 @@ func New(history *History) (*Tree, error) {
 	t := &Tree{Dir: dir, Umask: usualUmask, History: history, started: time.Now(), entries: map[string]Entry{},
 		omitted: map[string]bool{}, dirs: map[string]bool{}, outside: map[string]bool{}, realDirs: map[string]string{},
 		partitionPaths: map[string]bool{}}
+	if t.ownRules, err = ignore.Open(dir.workDir); err != nil {
+		return nil, sendError(".", err)
+	}
 	for _, stream := range []*os.File{os.Stdout, os.Stderr} {
 		if info, err := stream.Stat(); err == nil && info.Mode().IsRegular() {
 			t.streams = append(t.streams, info)
@@ -101,6 +105,20 @@ func (t *Tree) AcceptsFilesIn(dir string) bool { return t.outside[dir] }
 // IsStream reports whether this process prints to a file.
 func (t *Tree) IsStream(info fs.FileInfo) bool {
 	return slices.ContainsFunc(t.streams, func(stream fs.FileInfo) bool { return os.SameFile(stream, info) })
+}
+
+// isForbidden reports whether the .sheafignore of any project excludes a path.
+func (t *Tree) isForbidden(p string, isDir bool) bool {
+	return slices.ContainsFunc(t.rules, func(r *ignore.Rules) bool { return r.Forbids(t.Local(p), isDir) })
+}
+
+// isSecret reports whether a path is a secret, or is in a directory of them.
+func (t *Tree) isSecret(p string) bool { return t.ownRules.EnclosingSecret(t.Local(p)) != "" }
+
+// StaysBehind reports whether a directory that exists never travels, because of its kind.
+func (t *Tree) StaysBehind(dir string) bool {
+	info, err := os.Lstat(t.Local(dir))
+	return err == nil && (ignore.IsToolDir(t.Local(dir)) || t.ownRules.IsSecret(t.Local(dir), info))
 }
 
 // rootLevels returns how many directories the root is above workDir. It contains the uppermost one that travels, so that this keeps its

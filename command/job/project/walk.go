@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -142,7 +143,7 @@ func (w *walker) addChild(p string, e fs.DirEntry) error {
 
 // addIncluded adds an entry that no rule excludes.
 func (w *walker) addIncluded(p string, info fs.FileInfo) error {
-	if w.tree.IsStream(info) {
+	if w.tree.IsStream(info) || cmp.Or(w.rules, w.tree.ownRules).IsSecret(w.tree.Local(p), info) {
 		return nil
 	}
 	isLink := info.Mode()&fs.ModeSymlink != 0
@@ -166,9 +167,6 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 		if info.IsDir() {
 			w.tree.realDirs[p] = p
 		}
-	}
-	if ignore.IsSecret(w.tree.Local(p), info) {
-		return nil
 	}
 	return w.add(p, info, isLink && info.Mode()&fs.ModeSymlink == 0)
 }
@@ -203,7 +201,7 @@ func (w *walker) resolve(p string, link fs.FileInfo) fs.FileInfo {
 	inside, _ := filepath.Rel(w.tree.Local(w.root), target) // likewise
 	info, err := netfs.Stat(name)
 	switch {
-	case err != nil, ignore.IsSecret(target, info):
+	case err != nil:
 	case filepath.IsLocal(inside) && dir == filepath.Dir(name):
 		return link
 	case filepath.IsLocal(inside), !w.isProject():

@@ -43,7 +43,7 @@ func (b *Builder) find(word, glob string) (paths []string, err error) {
 			paths = append(paths, p)
 		case b.tree.inEnvironment(p):
 			b.environments.Add(p)
-		case b.tree.leadsToSecret(p):
+		case b.tree.isSecret(p):
 		case !info.IsDir() || !ignore.IsToolDir(b.tree.Local(p)):
 			paths = append(paths, p)
 		}

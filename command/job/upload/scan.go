@@ -157,7 +157,11 @@ func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) er
 	}
 	for i := range members {
 		m := &members[i]
-		if local := m.origin.localPath(m.Path); m.origin.selection != nil && m.stat.size > 0 && ignore.IsPrivateKey(local, m.stat.size) {
+		switch local := m.origin.localPath(m.Path); {
+		case m.origin.selection == nil || m.stat.size == 0:
+		case m.origin.selection.rules.IsListed(local):
+			cacheable = false // it may not be listed next time
+		case ignore.IsPrivateKey(local, m.stat.size):
 			sc.reject(fmt.Sprintf("%q %s", local, secretProblem))
 			rejected = true
 		}

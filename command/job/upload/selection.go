@@ -13,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/dbfile"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -166,7 +167,8 @@ func orDefault(p sheaf.JobParameter) string {
 // selection decides which entries of a directory its upload has. Paths are relative to the directory.
 type selection struct {
 	Screen
-	root    string   // without links
+	root    string // without links
+	rules   *ignore.Rules
 	readers []reader // none means that all files are read
 
 	secretLinks []string // to secret directories; each ends with a slash
@@ -182,8 +184,12 @@ func (s *selection) any(name string, accepts func(rule selector, treePath string
 	})
 }
 
-// hasFile reports whether the upload has a file.
-func (s *selection) hasFile(name string) bool { return s.any(name, selector.Reads) }
+// hasFile reports whether the upload has a file. It has the journals of its files, so that the split notices one that no task would get.
+func (s *selection) hasFile(name string) bool {
+	database := sheaf.JournalOf(name)
+	return s.any(name, selector.Reads) ||
+		database != "" && s.any(database, selector.Reads) && dbfile.IsNeeded(dbfile.OpenLocal, filepath.Join(s.root, name))
+}
 
 // choose returns the name under which an entry of the directory dir is sent: with a slash for a directory, or "" if it is not sent.
 func (s *selection) choose(dir string, e fs.DirEntry) string {
@@ -231,10 +237,10 @@ func (s *selection) judgeLinkedDir(name, local string) (isNeeded, leaves bool) {
 }
 
 const secretProblem = "is a secret file: move it out of the directory, or narrow the glob; " +
-	"if tasks need it, also make it an input of its own"
+	"if tasks need it, also make it an input of its own, or list it as !PATH in .sheafignore"
 
 // isSecret reports whether an entry is a secret by its path. It reads no file.
 func (s *selection) isSecret(name, local string) bool {
-	return slices.ContainsFunc(strings.Split(name, "/"), ignore.HasSecretName) || jobfiles.IsAnyOf(local, s.SecretFiles) ||
+	return s.rules.EnclosingSecret(filepath.Join(s.root, name)) != "" || jobfiles.IsAnyOf(local, s.SecretFiles) ||
 		slices.ContainsFunc(s.secretLinks, func(link string) bool { return strings.HasPrefix(name, link) })
 }

@@ -116,8 +116,14 @@ func (t Tree) origins(noteTarget func(string)) (origins, error) {
 				noteTarget(target)
 				return ignore.CheckLink(root, target, t.ProjectDir)
 			}
+			project, _ := realPath(cmp.Or(t.ProjectDir, ".")) // "" is the working directory too
+			rules, err := ignore.OpenWithin(root, project)
+			if err != nil {
+				return nil, err
+			}
+			rules.OnlyNames = true // the scan reads only new files for keys
 			return origins{{local: root, dir: true, base: root, follow: follow,
-				selection: &selection{Screen: t.Screen, root: root, readers: t.readers}}}, nil
+				selection: &selection{Screen: t.Screen, root: root, rules: rules, readers: t.readers}}}, nil
 		}
 		if jobfiles.IsAnyOf(root, t.SecretFiles) {
 			return nil, sheaf.Invalid.Errorf("cannot upload %q: it is the file of -secret", t.Root).WithField("upload").
@@ -298,7 +304,7 @@ func (list origins) linkTarget(o *origin, name string) (target, problem string, 
 	to := path.Join(o.baseName, filepath.ToSlash(rel))
 	info, err := os.Stat(local)
 	if err == nil && info.Mode().IsRegular() && (list.find(to) == nil || o.selection != nil && !o.selection.hasFile(to)) {
-		if o.selection != nil && (o.selection.isSecret(to, resolved) || ignore.IsSecret(resolved, info)) {
+		if o.selection != nil && (o.selection.isSecret(to, resolved) || o.selection.rules.IsSecret(resolved, info)) {
 			return "", secretProblem, nil
 		}
 		return "", "", nil

@@ -34,7 +34,7 @@ type Request struct {
 	// Removals is nil unless the command runs on the host of -via.
 	Removals *removals.Log
 	// Withheld has the files that the user of -via has not sent.
-	Withheld withheld.List
+	Withheld withheld.Set
 }
 
 // WithTarget returns the request for a target with these traits.

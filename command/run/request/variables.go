@@ -19,6 +19,16 @@ const maxNamedVariables = 5
 // InheritsVariables reports whether tasks have all variables of the caller.
 func (r *Request) InheritsVariables() bool { return r.On.Inherits && !r.Image.IsSet() }
 
+// UnsentVariables returns the user's variables that are neither inherited nor sent.
+func (r *Request) UnsentVariables() []string {
+	names := slices.Clone(r.Withheld.Variables)
+	if !r.InheritsVariables() {
+		names = append(names, envvar.Unsent(r.Tasks.Forwards)...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // ForwardedEnv returns the caller's variables that are sent to tasks which do not inherit them.
 func (r *Request) ForwardedEnv() (map[string]string, error) {
 	if r.InheritsVariables() {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
@@ -16,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/lazy"
+	"github.com/sheaf-run/agent/userfiles/scriptscan"
 )
 
 // Exit codes of a shell for a program that it cannot start.
@@ -128,20 +130,25 @@ func (w *Work) WarnAboutCommand(ui *output.UI) {
 	}
 }
 
-// CheckVariables returns an error if tasks would read a variable of the caller that they do not inherit.
+// UnsentVariables returns the user's variables that tasks do not inherit.
+func (w *Work) UnsentVariables() []string {
+	env := w.Command.Env()
+	return slices.DeleteFunc(w.Request.UnsentVariables(), func(name string) bool {
+		_, isSet := env[name]
+		return isSet
+	})
+}
+
+// CheckVariables returns an error if the command would read one of those. Traces show the scripts that it does not name.
 func (w *Work) CheckVariables() error {
-	req := w.Request
-	if req.InheritsVariables() {
+	unsent := w.UnsentVariables()
+	if len(unsent) == 0 {
 		return nil
 	}
-	scripts := flagjob.CommandScripts(req.Command)
+	scripts := flagjob.CommandScripts(w.Request.Command)
 	for item := 0; w.Command.IsCommandList() && item < w.List.Len(); item++ {
 		member, _ := w.List.Members(item)
-		scripts = append(scripts, flagjob.Script{Text: strings.Join(w.List.Values(member), "\n"), IsShell: true})
+		scripts = append(scripts, scriptscan.NewCommand(w.List.Values(member)...))
 	}
-	env := w.Command.Env()
-	return flagjob.CheckVariables(scripts, func(name string) bool {
-		_, isSet := env[name]
-		return isSet || req.Tasks.Forwards(name)
-	})
+	return flagjob.CheckVariables(scripts, unsent)
 }

@@ -99,6 +99,8 @@ type Command struct {
 	Absent []string
 	// Withheld has the user's files that were not sent, although tasks may need them.
 	Withheld withheld.List
+	// Variables has the names of the user's variables that were not sent.
+	Variables []string
 	// LacksItems says that the user has items that the mirror lacks, so -prune takes them for deleted.
 	LacksItems bool
 	// IsQuery is set for a command of `agent job`, which leaves no files.

@@ -127,6 +127,9 @@ func become() error {
 			err = errors.Join(err, os.Symlink(r.path(name), filepath.Join(env[localrun.RecordVariable], name)))
 		}
 	}
+	if len(c.Variables) > 0 {
+		env[withheld.NamesVariable] = strings.Join(c.Variables, " ")
+	}
 	if len(c.Withheld) > 0 {
 		env[withheld.Variable] = r.path(withheldFile)
 		err = errors.Join(err, os.WriteFile(r.path(withheldFile), c.Withheld.Encode(), 0o600))

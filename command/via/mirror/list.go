@@ -27,6 +27,7 @@ type Scan struct {
 	Weak map[string]bool
 
 	*classifier
+	keys      map[string]bool // the files of HideKeys
 	within    string
 	isOwn     bool // the rules come from this side
 	redirects []fs.FileInfo
@@ -63,11 +64,13 @@ func ListOwn(root string, named Selection, redirects []fs.FileInfo) (*Scan, erro
 }
 
 func listOwn(root string, rules Rules, redirects []fs.FileInfo) (s *Scan, err error) {
-	if rules.Ignores, err = ignore.InheritedList(root); err != nil {
+	var listed []string
+	if rules.Ignores, listed, err = ignore.InheritedList(root); err != nil {
 		return nil, listError("", err)
 	}
 	s = newScan(root, rules, "")
 	s.isOwn, s.redirects = true, redirects
+	s.addListed(listed)
 	return s, s.addDir("")
 }
 
@@ -79,7 +82,7 @@ func List(root string, rules Rules, within string) (*Scan, error) {
 
 func newScan(root string, rules Rules, within string) *Scan {
 	return &Scan{Listing: Listing{}, Partials: Partials{}, Rules: rules, Weak: map[string]bool{}, classifier: newClassifier(root, rules),
-		within: within}
+		within: within, keys: map[string]bool{}}
 }
 
 // Root returns the directory that was listed.
@@ -95,7 +98,9 @@ func (s *Scan) addDir(dir string) error {
 		return nil
 	}
 	if err == nil && s.isOwn {
-		err = s.ignores.Load(name, dir)
+		var listed []string
+		listed, err = s.ignores.Load(name, dir)
+		s.addListed(listed)
 	}
 	if err != nil {
 		return listError(dir, err)
@@ -123,6 +128,17 @@ func (s *Scan) addDir(dir string) error {
 		}
 	}
 	return nil
+}
+
+// addListed lets secrets travel as if -with had named them. Their paths are absolute.
+func (s *Scan) addListed(secrets []string) {
+	for _, name := range secrets {
+		p, err := filepath.Rel(s.root, name)
+		if p = filepath.ToSlash(p); err == nil && filepath.IsLocal(p) && !s.ignores.Matches(p, false) {
+			s.Rules.With = append(slices.Clip(s.Rules.With), p)
+			s.addWith(p)
+		}
+	}
 }
 
 func isPartial(e fs.DirEntry) bool {
@@ -166,7 +182,7 @@ func (s *Scan) HideKeys(recorded func(p string) Stat) {
 	})
 	for i, p := range paths {
 		if isKey[i] {
-			s.Listing[p] = Stat{Kind: Ignored}
+			s.Listing[p], s.keys[p] = Stat{Kind: Ignored}, true
 		}
 	}
 }

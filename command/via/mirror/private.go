@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"maps"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -24,10 +23,7 @@ const maxEmptyDirs = 200
 func (s *Scan) IsPrivate(p string) bool { return s.private[p] }
 
 func (s *Scan) findPrivate(named Selection) error {
-	rules, err := ignore.NewRules(s.root, false)
-	if err == nil {
-		err = rules.Load(s.root)
-	}
+	rules, err := ignore.Open(s.root)
 	s.private = map[string]bool{}
 	repositories, ignoredDirs := []string{""}, []string{}
 	for _, p := range slices.Sorted(maps.Keys(s.Listing)) { // a directory precedes its content
@@ -76,7 +72,7 @@ func (s *Scan) publish(p string) {
 func (s *Scan) publishNamed(named Selection) {
 	whole, stems := map[string]bool{}, map[string]bool{}
 	var globs []string
-	for _, p := range slices.Concat(named.With, named.Items, named.Words) {
+	for _, p := range slices.Concat(s.Rules.With, named.Items, named.Words) {
 		if whole[p] = p != named.Out; s.Listing[p].Kind == Absent && strings.ContainsAny(p, "*?[") {
 			globs = append(globs, p)
 		}
@@ -112,8 +108,7 @@ func (s *Scan) Unsent(state State) (paths []string) {
 	for p, stat := range s.Listing {
 		name, isSecret := path.Base(p), false
 		if stat.Kind == Ignored && !s.ignores.Matches(p, false) && !s.ignores.Matches(p, true) {
-			info, err := os.Stat(filepath.Join(s.root, p))
-			isSecret = err == nil && ignore.IsSecret(filepath.Join(s.root, p), info)
+			isSecret = ignore.HasSecretName(name) || s.keys[p]
 		}
 		isOutput := s.out != "" && IsWithin(p, s.out)
 		if !isOutput && !deps.IsNoise(name) && (isSecret || stat.Kind != Dir && s.class(p, false) == Travels && state.isUnsent(p)) {

@@ -51,12 +51,16 @@ func newClassifier(root string, rules Rules) *classifier {
 		c.ignores = new(ignore.List)
 	}
 	for _, p := range rules.With {
-		for dir := parent(p); dir != "" && !c.with[dir]; dir = parent(dir) {
-			c.with[dir] = false
-		}
-		c.with[p] = true
+		c.addWith(p)
 	}
 	return c
+}
+
+func (c *classifier) addWith(p string) {
+	for dir := parent(p); dir != "" && !c.with[dir]; dir = parent(dir) {
+		c.with[dir] = false
+	}
+	c.with[p] = true
 }
 
 // class returns the class of a path, which need not exist on this side.

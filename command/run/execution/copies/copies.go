@@ -212,7 +212,7 @@ func (t *Transport) Attach(s *execution.Submission) {
 }
 
 // WarnAboutRun names the files that tasks have looked for, and that did not travel.
-func (t *Transport) WarnAboutRun() { t.ui.WarnLines(t.receiver.missed.Warning()) }
+func (t *Transport) WarnAboutRun() { t.ui.WarnLines(t.receiver.missed.Warning(t.receiver.needed)) }
 
 // Close releases the uploads, and reports what has not come back as it was.
 func (t *Transport) Close() {

@@ -32,6 +32,7 @@ type receiver struct {
 	keeper *upload.Keeper
 	files  *returned.Receiver
 	missed *project.Missed
+	needed string // the missed file that an error names
 
 	downloads map[int]*download // of the partitions that are not committed yet
 	deleted   map[string]int    // how many files a task has deleted, by the first of them: all workers delete the same ones
@@ -40,26 +41,24 @@ type receiver struct {
 }
 
 func newReceiver(in execution.Inputs, l layout, tasks []returned.Task, keeper *upload.Keeper) *receiver {
+	req := in.Work.Request
 	return &receiver{work: in.Work, out: in.Out, layout: l, tasks: tasks, keeper: keeper, files: returned.NewReceiver(l.tree, in.OnReturn),
-		missed:  l.tree.NewMissed(runpath.NewScope(in.Work.Request.Resume.Ignore), in.Work.Request.Command...),
+		missed:  l.tree.NewMissed(runpath.NewScope(req.Resume.Ignore), req.Output.Dir, req.Command...),
 		deleted: map[string]int{}}
 }
 
 func (r *receiver) NoteEnd(e api.Ended, trace *deps.Trace) error {
-	if trace == nil {
-		return nil
-	}
 	failed := e.State == sheaf.PartitionFailed
-	needed := r.missed.Add(trace, failed)
-	if needed == "" || failed {
+	missed, ok := errors.AsType[*deps.MissedError](r.missed.Add(trace, failed))
+	if !ok || failed {
 		return nil
 	}
-	r.missed.Forget(needed)
+	r.needed = missed.Path
 	if d := r.downloads[e.Partition]; d != nil {
 		d.discard()
 		delete(r.downloads, e.Partition)
 	}
-	return &deps.MissedError{Path: needed}
+	return missed
 }
 
 // Receive moves the files of a partition into place: all of them, or none if one would destroy something.
