@@ -13,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/internal/residue"
 	"github.com/sheaf-run/agent/drivers/supervisor"
 )
 
@@ -320,8 +321,8 @@ func (f *runningProgram) residue() string {
 		return "pids limit hit"
 	case f.pipesOpen:
 		return "open pipes"
-	case f.end.Left == supervisor.LeftConnections && f.w.hostNetwork:
-		return "" // the connections are the machine's
+	case !residue.Matters(f.end.Left, f.w.hostNetwork):
+		return ""
 	}
 	return f.end.Left
 }

@@ -39,7 +39,9 @@ type task struct {
 	BackgroundTimeoutMs        int64
 
 	// IsPooled replaces the program: init runs the tasks that come on its stdin.
-	IsPooled bool
+	IsPooled      bool
+	IsHostNetwork bool // only with IsPooled, like the next
+	OOMScore      int
 
 	// The rest is for engines and pooled containers.
 	MemoryLimit int64

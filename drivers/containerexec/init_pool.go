@@ -3,12 +3,13 @@ package containerexec
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
-	"strings"
+	goruntime "runtime"
+	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/drivers/internal/residue"
 )
 
 // serveTasks is the init of a pooled container. It returns when the driver closes the socket, or a task has left something behind.
@@ -16,6 +17,8 @@ func serveTasks(t task, fds descriptors) error {
 	if os.Getpid() != 1 { // only then does kill(-1) mean the container
 		return errors.New("the container has no PID namespace of its own")
 	}
+	// The driver gives the runtime this score too, but that may have started init before.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte(strconv.Itoa(t.OOMScore)), 0) // it cannot lower a higher one
 	socket := unix.Stdin
 	if t.Supervise {
 		socket = fds.stdin
@@ -34,7 +37,8 @@ func serveTasks(t task, fds descriptors) error {
 			return fmt.Errorf("mount %s: %w", m.Target, err)
 		}
 	}
-	for clean := sharedState(); ; {
+	goruntime.LockOSThread() // it starts the tasks
+	for baseline := residue.NewBaseline("/dev", "/dev/shm", "/run"); ; {
 		sockets, err := receiveFiles(socket, 1)
 		if err != nil {
 			return nil //nolint:nilerr // the driver has closed it
@@ -49,41 +53,10 @@ func serveTasks(t task, fds descriptors) error {
 			_, _ = control.WriteAt([]byte(err.Error()), 0) // nothing else can report it
 		}
 		r := driver.finish(code)
-		r.IsClean = errors.Join(err, control.Close(), unix.Dup3(idleStderr, unix.Stderr, 0)) == nil && sharedState() == clean
+		err = errors.Join(err, control.Close(), unix.Dup3(idleStderr, unix.Stderr, 0))
+		r.IsClean = err == nil && !residue.Matters(baseline.Find(), t.IsHostNetwork)
 		if driver.sendReport(r); !r.IsClean {
 			return nil
 		}
 	}
-}
-
-// sharedState describes all that a task could leave to the next one outside its mounts: files in memory, and objects of System V.
-func sharedState() string {
-	var state strings.Builder
-	for _, top := range []string{"/dev", "/dev/shm", "/dev/mqueue", "/run"} {
-		var st unix.Stat_t
-		if unix.Access(top, unix.W_OK) != nil || unix.Stat(top, &st) != nil {
-			continue
-		}
-		_ = filepath.WalkDir(top, func(path string, e fs.DirEntry, err error) error {
-			if state.WriteString(path); err != nil || !e.IsDir() && !e.Type().IsRegular() {
-				return nil //nolint:nilerr // its name is all that a task could see
-			}
-			var own unix.Stat_t
-			if unix.Lstat(path, &own) != nil || own.Dev != st.Dev {
-				if e.IsDir() {
-					return fs.SkipDir
-				}
-				return nil
-			}
-			if fmt.Fprintln(&state, own.Mode); !e.IsDir() {
-				fmt.Fprintln(&state, own.Size, own.Ctim)
-			}
-			return nil
-		})
-	}
-	for _, kind := range []string{"msg", "sem", "shm"} {
-		list, _ := os.ReadFile("/proc/sysvipc/" + kind) // the kernel may have none
-		state.Write(list)
-	}
-	return state.String()
 }

@@ -15,6 +15,8 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec"
+	"github.com/sheaf-run/agent/drivers/oomscore"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // A pooled container is started like any other, with a socket as its stdin. For each task the driver sends its init another socket, on
@@ -155,7 +157,9 @@ func (p *pool) start(d *Driver, k *pooled, c container) error {
 	defer null.Close()
 	started := make(chan struct{})
 	defer close(started)
-	c.Stdio, c.task = []uintptr{theirs.Fd(), null.Fd(), null.Fd()}, task{IsPooled: true, Dir: c.task.Dir}
+	c.Stdio = []uintptr{theirs.Fd(), null.Fd(), null.Fd()}
+	c.task = task{IsPooled: true, Dir: c.task.Dir, IsHostNetwork: c.Start.GetNetwork() == sheaf.NetworkHost,
+		OOMScore: oomscore.Above(c.Start.GetOomOffset())}
 	c.Kill = func() {
 		if <-started; k.resident != nil {
 			k.resident.Kill()

@@ -16,17 +16,17 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/background"
+	"github.com/sheaf-run/agent/drivers/internal/residue"
 	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
 // initProcess is the supervisor, as PID 1 of its container. It has its own thread.
 type initProcess struct {
-	socket          int
-	reader          frameReader
-	homes           map[uint32]string // by user
-	residue         *residueChecker
-	initialSettings string // settings at the start
-	signalFD        int    // readable after a signal, such as SIGCHLD
+	socket   int
+	reader   frameReader
+	homes    map[uint32]string // by user
+	baseline *residue.Baseline
+	signalFD int // readable after a signal, such as SIGCHLD
 }
 
 // Main runs the supervisor as PID 1 of a container. Its one argument is the path of the socket. It
@@ -54,13 +54,8 @@ func (s *initProcess) serve(path string) error {
 	if err := os.Chdir("/"); err != nil { // its directory may be unmounted later
 		return err
 	}
+	s.baseline = residue.NewBaseline()
 	var err error
-	if s.residue, err = newResidueChecker(); err != nil {
-		return err
-	}
-	if s.initialSettings, err = inheritedSettings(); err != nil {
-		return err
-	}
 	if s.signalFD, err = newSignalFD(); err != nil {
 		return err
 	}
@@ -167,10 +162,7 @@ func (s *initProcess) run(body []byte) error {
 		return err
 	}
 	if end.Left == "" {
-		end.Left = s.residue.find()
-	}
-	if current, err := inheritedSettings(); err != nil || current != s.initialSettings { // outranks connections, which may be the machine's
-		end.Left = "other settings of the supervisor"
+		end.Left = s.baseline.Find()
 	}
 	data, err := json.Marshal(end)
 	if err != nil {
