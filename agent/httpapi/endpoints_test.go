@@ -201,6 +201,7 @@ func (s *testAgent) testEndpoints(t *testing.T) {
 		{"GET", "/v1/job/first/logs?partition=x", "", 404, `"field":"partition"`},
 		{"GET", "/v1/job/first/logs?partition=0&offset=-1", "", 400, `"field":"offset"`},
 		{"GET", "/v1/job/first/file?partition=0&output=o&path=../../etc/passwd", "", 400, "is not clean"},
+		{"GET", "/v1/job/first/files?file=0/x/o/a", "", 400, "PARTITION/ATTEMPT/OUTPUT/PATH"},
 		{"GET", "/v1/partition/first/-1", "", 404, `"field":"partition"`},
 		{"GET", "/v1/job/nope", "", 404, `"code":"not_found"`},
 		{"GET", "/v1/node/nope", "", 404, `"field":"node"`},

@@ -233,7 +233,8 @@ func TestDocumentIsComplete(t *testing.T) {
 }
 
 // samples are the values of path and query parameters. An endpoint that needs other parameters fails the test.
-var samples = map[string]string{"job": "first", "n": "0", "node": "dev", "partition": "0", "path": "out/x"}
+var samples = map[string]string{"job": "first", "n": "0", "node": "dev", "partition": "0", "path": "out/x",
+	"file": "0/1/out/x"}
 
 // expectedErrors are endpoints that a dev agent without ACLs, secrets or outputs rejects, with the status.
 var expectedErrors = map[string]int{

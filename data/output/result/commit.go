@@ -60,6 +60,7 @@ func newDestination(root *os.Root, sum *Summary, interrupt func() error) *destin
 
 // commit replaces the earlier result with the staged one. It does nothing unless that is complete.
 func (d *destination) commit(ctx context.Context) error {
+	defer d.fsys.beginCommit()()
 	defer func() { d.sum.Warnings = d.files.Report() }()
 	next, err := readPrior(d.root, readyList)
 	if err != nil {
@@ -97,6 +98,7 @@ func (d *destination) commit(ctx context.Context) error {
 	if err := d.fsys.step(); err != nil {
 		return err
 	}
+	d.fsys.closeBelow(stagingDir)
 	return d.root.RemoveAll(stagingDir)
 }
 
@@ -165,16 +167,16 @@ func (d *destination) clearInterrupted(ctx context.Context) error {
 // install moves staged entries of a directory into place; nil means all. It merges directories that exist.
 func (d *destination) install(dir string, names []string) (err error) {
 	if names == nil {
-		if names, err = readNames(d.root, path.Join(stagingDir, dir)); err != nil {
+		if names, err = readNames(d.fsys, path.Join(stagingDir, dir)); err != nil {
 			return err
 		}
 	}
 	var changes []deliver.Change
 	for _, name := range names {
 		c := deliver.Change{Name: path.Join(dir, name), Staged: path.Join(stagingDir, dir, name), Keep: deliver.Edited}
-		staged, err := lstat(d.root, c.Staged)
+		staged, err := lstat(d.fsys, c.Staged)
 		if staged != nil {
-			c.Seen, err = lstat(d.root, c.Name)
+			c.Seen, err = lstat(d.fsys, c.Name)
 		}
 		switch {
 		case err != nil, staged == nil:
@@ -192,7 +194,7 @@ func (d *destination) install(dir string, names []string) (err error) {
 	return d.files.Apply(changes...)
 }
 
-func readNames(root *os.Root, dir string) ([]string, error) {
+func readNames(root deliver.FS, dir string) ([]string, error) {
 	f, err := root.OpenFile(dir, os.O_RDONLY|noPoll, 0)
 	if err != nil {
 		return nil, err
@@ -241,34 +243,6 @@ func (d *destination) move(from, to string) error {
 		}
 	}
 	return d.fsys.Rename(from, to)
-}
-
-// commitFS is the directory of a commit.
-type commitFS struct {
-	*os.Root
-	// interrupt, if not nil, is called before each change of a name. An error stops the writer as a kill would.
-	interrupt func() error
-}
-
-func (f *commitFS) step() error {
-	if f.interrupt == nil {
-		return nil
-	}
-	return f.interrupt()
-}
-
-func (f *commitFS) Rename(from, to string) error {
-	if err := f.step(); err != nil {
-		return err
-	}
-	return f.Root.Rename(from, to)
-}
-
-func (f *commitFS) Remove(name string) error {
-	if err := f.step(); err != nil {
-		return err
-	}
-	return f.Root.Remove(name)
 }
 
 // legacyStaged matches the names of the files in legacyStaging.

@@ -52,7 +52,7 @@ func (c *fileCopy) run(ctx context.Context) (string, error) {
 		f := c.newPrefetcher(ctx)
 		defer f.close()
 		each = func(p sheaf.Part) error {
-			c.prefetched = <-f.next
+			c.prefetched = f.next()
 			return c.copyPart(ctx, p)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 const (
 	// maxInFlight limits the files that are being fetched or wait to be listed in order.
-	maxInFlight = 64
+	maxInFlight = maxBatchParts
 	// maxStalledAttempts is how many consecutive requests for a part may return no bytes before the download fails.
 	maxStalledAttempts = 3
 )
@@ -29,6 +29,8 @@ type download struct {
 	reused  bool
 	fetched int64 // bytes
 	done    chan struct{}
+
+	prefetched *transfer // of its only part; may be nil
 }
 
 // writeOutputs writes the outputs. It fetches files concurrently and lists them in the manifest's order.
@@ -40,27 +42,32 @@ func (w *writer) writeOutputs(ctx context.Context) error {
 	g.Go(func() error {
 		defer close(todo)
 		defer close(ordered)
-		return w.eachLine(func(l *output.Line) error {
+		var waiting []*download
+		var next batch
+		flush := func() error {
+			b := next
+			g.Go(func() error { w.prefetch(ctx, b); return nil })
+			for _, j := range waiting {
+				if !send(ctx, ordered, j) || j.line.Link == "" && !send(ctx, todo, j) {
+					return ctx.Err()
+				}
+			}
+			waiting, next = waiting[:0], batch{}
+			return nil
+		}
+		err := w.eachLine(func(l *output.Line) error {
 			j := &download{line: l, name: w.names.file(w.destPath(&l.File, l.Path)), done: make(chan struct{})}
 			if l.Link != "" {
 				links = append(links, j)
 				close(j.done)
 			}
-			select {
-			case ordered <- j:
-			case <-ctx.Done():
-				return ctx.Err()
+			part, isWanted := w.findSmallPart(j)
+			if j.prefetched, waiting = next.add(l.File, part, isWanted), append(waiting, j); next.isFull() {
+				return flush()
 			}
-			if l.Link != "" {
-				return nil
-			}
-			select {
-			case todo <- j:
-				return nil
-			case <-ctx.Done():
-				return ctx.Err()
-			}
+			return nil
 		})
+		return cmp.Or(err, flush())
 	})
 	for range Workers {
 		g.Go(func() error {
@@ -109,6 +116,29 @@ func (w *writer) writeOutputs(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func send(ctx context.Context, to chan<- *download, j *download) bool {
+	select {
+	case to <- j:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// findSmallPart returns the only part of a small file, and whether that should come in a batch: no file here may have its content.
+func (w *writer) findSmallPart(j *download) (part sheaf.Part, isWanted bool) {
+	if w.src.FetchSmall == nil || w.isResumed || j.line.Count != 1 || j.line.Size > smallPart {
+		return part, false
+	}
+	if w.reuse {
+		if old, err := w.dest.root.Lstat(j.name); err == nil && old.Size() == j.line.Size {
+			return part, false
+		}
+	}
+	err := j.line.Each(func(p sheaf.Part) error { part = p; return nil })
+	return part, err == nil
 }
 
 func (w *writer) addToList(j *download) error {

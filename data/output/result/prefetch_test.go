@@ -45,3 +45,33 @@ func TestSmallPartsAreFetchedTogether(t *testing.T) {
 		t.Errorf("%d parts: got %d fetches, want one each", len(parts)+1, n)
 	}
 }
+
+// TestSmallPartsComeInBatches: only what a batch has not brought intact is fetched singly.
+func TestSmallPartsComeInBatches(t *testing.T) {
+	w := &fakeRun{}
+	for i := range maxBatchParts + 10 {
+		w.file(fmt.Sprint(i), fmt.Sprint("file ", i))
+	}
+	w.file("joined", "one", "two", "three")
+	src, batches := w.source(), atomic.Int32{}
+	src.FetchSmall = func(ctx context.Context, parts []FilePart) (contents [][]byte) {
+		batches.Add(1)
+		for _, p := range parts[:len(parts)-1] { // it breaks before the last
+			r, err := src.Fetch(ctx, p.File, p.Part, 0)
+			if err != nil {
+				return contents
+			}
+			content, _ := io.ReadAll(r)
+			contents = append(contents, content)
+			w.fetched.Add(-1)
+		}
+		contents[0] = []byte("corrupt")
+		return contents
+	}
+	dir := t.TempDir()
+	write(t, dir, src)
+	w.check(t, dir)
+	if got, singles := batches.Load(), w.fetched.Load(); got != 3 || singles != 6 {
+		t.Errorf("got %d batches and %d single requests, want 3 and 6", got, singles)
+	}
+}

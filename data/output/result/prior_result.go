@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 const (
@@ -162,7 +164,7 @@ func (e *priorResult) hasLegacyTable() bool {
 }
 
 // lstat returns nil, and no error, for a file that does not exist.
-func lstat(root *os.Root, name string) (fs.FileInfo, error) {
+func lstat(root deliver.FS, name string) (fs.FileInfo, error) {
 	info, err := root.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -171,7 +173,7 @@ func lstat(root *os.Root, name string) (fs.FileInfo, error) {
 }
 
 // isRealDir reports whether a path is a directory, and passes through no link.
-func isRealDir(root *os.Root, dir string) bool {
+func isRealDir(root deliver.FS, dir string) bool {
 	if dir == "." {
 		return true
 	}

@@ -162,7 +162,7 @@ func (d *destination) eachFile(old *priorResult, leaveDir func(dir string), fn f
 		if parent := path.Join(old.dir(), path.Dir(name)); parent != current {
 			leave()
 			current = parent
-			if isRealDir(d.root, parent) {
+			if isRealDir(d.fsys, parent) {
 				dir, err = d.root.OpenRoot(parent)
 			}
 		}
@@ -180,11 +180,12 @@ func (d *destination) eachFile(old *priorResult, leaveDir func(dir string), fn f
 // prune removes a directory of the result in top, and its parents, if they are empty, unless the staged result has them too. Where that has
 // one under its own top, it takes over what the user has closed.
 func (d *destination) prune(dir, top string) {
-	for ; dir != "." && !isRealDir(d.root, stagingDir+"/"+dir); dir = path.Dir(dir) {
+	for ; dir != "." && !isRealDir(d.fsys, stagingDir+"/"+dir); dir = path.Dir(dir) {
 		if name, isBelow := strings.CutPrefix(dir, top+"/"); isBelow {
 			_ = deliver.KeepPrivate(d.fsys, dir, stagingDir+"/"+name) // an error would fail the next step too
 		}
-		if isRealDir(d.root, dir) && d.root.Remove(dir) != nil {
+		d.fsys.closeBelow(dir)
+		if isRealDir(d.fsys, dir) && d.root.Remove(dir) != nil {
 			return
 		}
 	}
@@ -209,7 +210,7 @@ func (d *destination) unchanged(ctx context.Context, old *priorResult, f listedF
 	case f.Size == 0 && f.info.Size() == 0:
 		return true
 	}
-	if staged, err := d.root.Lstat(stagingDir + "/" + f.name); err == nil && os.SameFile(staged, f.info) {
+	if staged, err := d.fsys.Lstat(stagingDir + "/" + f.name); err == nil && os.SameFile(staged, f.info) {
 		return true
 	}
 	return f.Size == f.info.Size() && f.SHA256 != "" && digest(ctx, f.dir, base, buf) == f.SHA256

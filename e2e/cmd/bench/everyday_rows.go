@@ -63,7 +63,7 @@ END
 
 const runContainer = "runc --root home/runc run words"
 
-// manyResults leaves a finished run of $n partitions, and a copy of its files in files.
+// manyResults leaves a finished run of $n partitions, its whole result in tree, and its outputs in files.
 const (
 	manyJob = `variable "n" {}
 job "many" {
@@ -71,7 +71,7 @@ job "many" {
   shell = "echo ${partition.index} | tee out/${partition.index}"
   output "out" {}
 }`
-	manyResults = "agent job run -on cluster job.hcl -var n=$n -o result; mv result/outputs/out files"
+	manyResults = "agent job run -on cluster job.hcl -var n=$n -o result; cp -r result/outputs/out files; mv result tree"
 )
 
 // submitForm submits a job as in docs/http.md, waits for its end and fetches its output.
@@ -166,8 +166,9 @@ var everydayRows = []everydayRow{
 		job: textJob("wc", "wc -l < ${item.path} > out/lines"), reset: dropResults + "; head -c $size /dev/urandom >texts/large.txt",
 		own: "agent job run -on cluster job.hcl -o result", peer: "rsync -a texts/ out; sync out/*; wc -l <out/large.txt >joined",
 		check: "cmp joined result/outputs/out/lines"},
-	{key: "results", name: "job results, 5,000 files", goal: 2, n: 5000, service: (*everydayRun).serveCluster, job: manyJob,
-		setup: manyResults, reset: "rm -rf result out", own: "agent job results many -o result", peer: "cp -r files out", check: sameFiles},
+	{key: "results", name: "job results, 5,000 partitions", goal: 2, n: 5000, service: (*everydayRun).serveCluster, job: manyJob,
+		setup: manyResults, reset: "rm -rf result out", own: "agent job results many -o result", peer: "cp -r tree out",
+		check: "diff -r out result"},
 	{key: "logs", name: "job logs, 5,000 partitions", goal: 2, n: 5000, service: (*everydayRun).serveCluster, job: manyJob,
 		setup: manyResults, reset: keepAll, own: "agent job logs many >logs", peer: "cat files/* >joined",
 		check: "(($(wc -l <logs) >= n))"},
