@@ -25,9 +25,13 @@ type breakingChange struct {
 	step        string // a phrase of the upgrade step, in the first section of the changelog
 }
 
+const keptStep = "All files that Sheaf moves aside now go to"
+
 // breakingChanges lists every example of the last release that may fail. It must fail, and work with its replacement.
 var breakingChanges = []breakingChange{
 	{page: "upgrading.md", text: "max_level = 21", replacement: "max_level = 24", step: "Remove a `max_level` below 24, or set it to 24"},
+	{page: "resume-reference.md", text: ".sheaf-replaced-originals-*/albums", replacement: ".sheaf-kept-files/*/albums", step: keptStep},
+	{page: "resume-reference.md", text: "filed/.sheaf-replaced-*", replacement: "filed/.sheaf-kept-files/*", step: keptStep},
 }
 
 // TestManualOfLastRelease: the examples of the last release's manual work with this binary, unless the changelog has an upgrade step.
