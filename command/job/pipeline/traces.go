@@ -27,8 +27,14 @@ func (p *Pipeline) readTraces(ctx context.Context, job *sheaf.Job, s sheaf.RunSu
 	if !hasEndedTasks || !deps.FindsMisses(job) {
 		return r, nil
 	}
-	r.isSilent = p.IsOwned
-	return r, p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: p.IsOwned}, r.add)
+	r.isSilent = true
+	err := p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: true}, r.add) // the traces come with the logs
+	if sheaf.ClassOf(err) == sheaf.Denied && !p.IsOwned { // its token may only submit jobs and follow them
+		p.UI.Warnf("cannot check whether job %q has missed files next to the jobspec: that needs the permission read-outputs\n"+
+			"if it needs none, list them in .sheafignore, or set trace = false in the task", job.Name)
+		r.isSilent, err = false, nil
+	}
+	return r, err
 }
 
 func (r *traceReport) add(e api.Ended) error {
