@@ -94,6 +94,6 @@ func (s *syncer) pullStable(dir string, previous mirror.Listing) (_ mirror.Listi
 	state.own.Partials = nil // those of an interrupted transfer wait for the end of the run
 	p := newPuller(s.command, state)
 	mustWait := func(a mirror.Action) bool { return a.Op == mirror.Conflict || !isStable(a.Path) || p.whyKeep(a) != "" }
-	groups := slices.DeleteFunc(groupActions(state.Pull()), func(group []mirror.Action) bool { return slices.ContainsFunc(group, mustWait) })
+	groups := slices.DeleteFunc(groupActions(state.Pull()), func(g []mirror.Action) bool { return slices.ContainsFunc(g, mustWait) })
 	return there.Listing, took, p.execute(slices.Concat(groups...))
 }

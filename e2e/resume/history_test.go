@@ -171,7 +171,7 @@ func (h *history) play() {
 	}
 	got := h.mustRun(h.withFlags("-resume -prune -q")) // what the user has to act on is printed even so
 	h.noteMissing(got.Stderr)
-	if h.deleted && strings.Contains(got.Stderr, "their {out} has moved aside") { // after kill -9, nobody knows that no task deleted the item
+	if h.deleted && strings.Contains(got.Stderr, "their {out} has moved aside") { // after kill -9, a task may have deleted the item
 		h.mustRun("rm -r out/.sheaf-kept-files")
 	}
 	for _, name := range h.overwritten { // -prune keeps what the user has edited

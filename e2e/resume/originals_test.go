@@ -36,12 +36,14 @@ func TestOriginals(t *testing.T) {
 			"agent run c/ -o o -- 'true >{out}'; cat o/.sheaf-kept-files/*/{0/c,.gitignore}", stdout: "1\n2\n*\n"},
 		"another command with a deeper -o": {line: `agent run c/ -o o -- 'mv {}/* {out}/'; echo 3 >a; ` +
 			"agent run a -o o/c -- cp {} {out}; cat o/c/.sheaf-kept-files/*/a", stdout: "1\n"},
-		"edited with the same size and time": {line: copying + "cp -p o/a t; echo 9 >o/a; touch -r t o/a; r; cat o/a o/.sheaf-kept-files/*/a",
+		"edited with the same size and time": {line: copying + "cp -p o/a t; echo 9 >o/a; touch -r t o/a; r; " +
+			"cat o/a o/.sheaf-kept-files/*/a",
 			stdout: "1\n9\n"},
-		"edited, and another command":  {line: copying + "echo 9 >o/a; more=';'; r; cat o/.sheaf-kept-files/*/a", stdout: "9\n"},
-		"touched is not edited":        {line: copying + "touch o/a; echo 3 >c/a; r; ls -A o", stdout: "a\nb\n"},
-		"commands take turns":          {line: copying + "more='; echo >>{out}' r; r; ls -A o", stdout: "a\nb\n"},
-		"the same edit is saved once":  {line: copying + "for i in 1 2; do echo 9 >o/a; r; done; cat o/.sheaf-kept-files/*/a", stdout: "9\n"},
+		"edited, and another command": {line: copying + "echo 9 >o/a; more=';'; r; cat o/.sheaf-kept-files/*/a", stdout: "9\n"},
+		"touched is not edited":       {line: copying + "touch o/a; echo 3 >c/a; r; ls -A o", stdout: "a\nb\n"},
+		"commands take turns":         {line: copying + "more='; echo >>{out}' r; r; ls -A o", stdout: "a\nb\n"},
+		"the same edit is saved once": {line: copying + "for i in 1 2; do echo 9 >o/a; r; done; cat o/.sheaf-kept-files/*/a",
+			stdout: "9\n"},
 		"lists skip what is set aside": {line: copying + "echo 9 >o/a; r; find o -name a | agent run -- cat {}", stdout: "1\n"},
 		"pipelines skip it": {line: copying + `echo 9 >o/a; r; printf 'job "j" {\n input "in" { source = "o" }\n` +
 			`split { glob = "**/a" }\n shell = "cat ${item.path}"\n}\n' >p.hcl; agent run p.hcl`, stdout: "1\n"},

@@ -53,7 +53,8 @@ func TestChangedLists(t *testing.T) {
 	runScripts(t, map[string]script{
 		"parts": {line: copying + `r c/a; r c/b -resume; r c/* -resume`, stdout: "1\n2\n1\n2\n", calls: "a b",
 			want: "2 of 2 items done"},
-		"table before a typo": {line: "r() { agent run -sweep n=1 -o o -- $1; }; r echo; exits 3 r false; tail -1 o/.sheaf-kept-files/*/results.csv",
+		"table before a typo": {line: "r() { agent run -sweep n=1 -o o -- $1; }; r echo; exits 3 r false; " +
+			"tail -1 o/.sheaf-kept-files/*/results.csv",
 			stdout: "1\n1,succeeded,0,1\n"},
 		"a line's number was taken": {line: "for v in x y x; do " +
 			"echo $v | agent run -resume -accept -o o -- 'echo {} >{out}'; done; cat o/1",

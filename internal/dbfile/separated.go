@@ -36,6 +36,7 @@ func IsNeeded(open Opener, journal string) bool {
 
 // SeparatedError returns the error for a needed journal that no task would get. remedy says how tasks could get it.
 func SeparatedError(journal, remedy string) error {
-	return sheaf.Invalid.Errorf("tasks would get the database %q without its journal %q, which has data", sheaf.JournalOf(journal), journal).
+	database := sheaf.JournalOf(journal)
+	return sheaf.Invalid.Errorf("tasks would get the database %q without its journal %q, which has data", database, journal).
 		WithHint("close the database, or open and close it once if its writer was killed; or " + remedy)
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxViews bounds the different listings of a directory that are checked. The second shows that the first task's own item is missed too.
+	// maxViews bounds the different listings of a directory that are checked. The second shows that the first task's item is missed too.
 	maxViews = 2
 	// maxMissed bounds the paths that are kept. A message names only a few.
 	maxMissed = 1000

@@ -42,7 +42,8 @@ func (c *ownCode) scripts(t *Trace, sets Sets, items []string) []*scriptscan.Scr
 	}
 	scripts := slices.Clone(c.inline)
 	for _, a := range found {
-		isData := a.Use&Executed == 0 && !c.runsItems && slices.ContainsFunc(items, func(item string) bool { return subpath.Within(a.Path, item) })
+		isItem := slices.ContainsFunc(items, func(item string) bool { return subpath.Within(a.Path, item) })
+		isData := isItem && a.Use&Executed == 0 && !c.runsItems
 		if script := c.script(a.Path); script != nil && !isData {
 			scripts = append(scripts, script)
 		}
@@ -85,7 +86,10 @@ func (c *ownCode) read(name string) string {
 // isSetByFile reports whether a task has read a file that assigns a variable, as a script may source one of any name.
 func (c *ownCode) isSetByFile(t *Trace, sets Sets, variable string) bool {
 	for a := range t.All(sets) {
-		if a.IsRead() && c.script(a.Path) == nil && strings.Contains("\n"+strings.ReplaceAll(c.read(a.Path), "export ", ""), "\n"+variable+"=") {
+		if !a.IsRead() || c.script(a.Path) != nil {
+			continue
+		}
+		if strings.Contains("\n"+strings.ReplaceAll(c.read(a.Path), "export ", ""), "\n"+variable+"=") {
 			return true
 		}
 	}

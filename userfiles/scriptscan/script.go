@@ -67,7 +67,8 @@ func findVariables(text string, isShell, isMake bool) variableUse {
 	if !isShell { // where // and " #" may be code
 		text = code
 	}
-	use := variableUse{read: envvar.Read(text, isShell), quoted: firstGroups(quotedName(), code), isComputed: computedLookup.MatchString(code)}
+	use := variableUse{read: envvar.Read(text, isShell), quoted: firstGroups(quotedName(), code),
+		isComputed: computedLookup.MatchString(code)}
 	if isMake {
 		use.read = append(use.read, firstGroups(makeVariable(), code)...)
 		slices.Sort(use.read)

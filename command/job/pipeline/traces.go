@@ -28,7 +28,8 @@ func (p *Pipeline) readTraces(ctx context.Context, job *sheaf.Job, s sheaf.RunSu
 		return r, nil
 	}
 	r.isSilent = true
-	err := p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: true}, r.add) // the traces come with the logs
+	// The traces come with the logs.
+	err := p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: true}, r.add)
 	if sheaf.ClassOf(err) == sheaf.Denied && !p.IsOwned { // its token may only submit jobs and follow them
 		p.UI.Warnf("cannot check whether job %q has missed files next to the jobspec: that needs the permission read-outputs\n"+
 			"if it needs none, list them in .sheafignore, or set trace = false in the task", job.Name)

@@ -102,11 +102,6 @@ func (d Dir) LinkTo(p, dir string) string {
 	return target
 }
 
-func (d Dir) isDir(p string) bool {
-	info, err := os.Stat(d.Local(p))
-	return err == nil && info.IsDir()
-}
-
 // JournalsOf returns the journals that a file has on this machine. A database and its journals travel together in both directions,
 // because an old journal would undo the changes to a returned database.
 func (d Dir) JournalsOf(p string) (paths []string) {

@@ -253,8 +253,8 @@ func (m *dirModel) write(t *rapid.T, r *modelRun) {
 // edit creates, overwrites or replaces a file. An overwritten file keeps its time and, if it is long enough, its size.
 func (m *dirModel) edit(t *rapid.T) {
 	name := rapid.SampledFrom([]string{
-		"stdout", outcomesName, tableName, "notes", ".partial/x", ".sheaf-kept-files", "outputs/o/a", "outputs/o/a/x", "outputs/o/b", "outputs/o/l",
-		"outputs/o/d/e", "outputs/o/d/mine", "partitions/0/stderr", PreviousDir + "/outputs/o/b", listName,
+		"stdout", outcomesName, tableName, "notes", ".partial/x", ".sheaf-kept-files", "outputs/o/a", "outputs/o/a/x", "outputs/o/b",
+		"outputs/o/l", "outputs/o/d/e", "outputs/o/d/mine", "partitions/0/stderr", PreviousDir + "/outputs/o/b", listName,
 		"o/a", "o/b", "o/l", "o/d/mine",
 	}).Draw(t, "path")
 	file, content := filepath.Join(m.dir, name), fmt.Sprintf("user%d.", len(m.user))
