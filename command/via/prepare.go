@@ -54,6 +54,9 @@ func (p *preparation) execute() (*host.Run, error) {
 		return nil, err
 	}
 	p.unsent = state.own.Unsent(state.State)
+	incomplete := state.own.WithinItems(p.unsent)
+	p.ui.Warn(incomplete.AppendTo(nil, "not sending %s with their items, because they look like secrets\n"+
+		"to send one, add -with PATH; if tasks do not need it, list it in .sheafignore")...)
 	p.ui.Warn(deliver.Reminders(".")...)
 	return nil, p.checkItems(state)
 }

@@ -30,6 +30,7 @@ type puller struct {
 
 func newPuller(c *command, state comparison) *puller {
 	tree := mirror.NewTree(c.dir, state.Here)
+	tree.Closed = state.host.Closed
 	return &puller{client: c.client, tree: tree, delivery: mirror.NewDelivery(tree), manifest: state.Manifest,
 		removals: state.host.Removals, partials: state.own.Partials, isEarly: slices.ContainsFunc(state.host.Runs, isUnderWay)}
 }

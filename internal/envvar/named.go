@@ -83,6 +83,9 @@ func NamedInFile(path string, names []string) string {
 var lookup = lazy.Regexp(`(?:(?i:environ|getenv|\benv)(?:\.get|\.fetch|::var)?\s*[\[({]\s*["']?|process\.env\.|\bprintenv\s+|` +
 	`\bget\(ENV,\s*")([A-Za-z_]\w*)`)
 
+// destructuring matches JavaScript's const {A, B = 1} = process.env, and field a name in it.
+var destructuring, field = lazy.Regexp(`\{([^{}]*)\}\s*=\s*process\.env\b`), lazy.Regexp(`(?:^|,)\s*([A-Za-z_]\w*)`)
+
 // comment matches a line that is one in most scripts.
 var comment = lazy.Regexp(`(?m)^\s*#.*`)
 
@@ -92,6 +95,11 @@ func Read(script string, isShell bool) (names []string) {
 	for _, m := range lookup().FindAllStringSubmatch(script, -1) {
 		names = append(names, m[1])
 	}
+	for _, m := range destructuring().FindAllStringSubmatch(script, -1) {
+		for _, name := range field().FindAllStringSubmatch(m[1], -1) {
+			names = append(names, name[1])
+		}
+	}
 	if isShell {
 		names = append(names, Spelled(script)...)
 	}
@@ -99,13 +107,18 @@ func Read(script string, isShell bool) (names []string) {
 	return slices.Compact(names)
 }
 
-// IsAssigned reports whether a script gives a variable a value of its own. A=${A:-1} only gives it a default, whereas a search path that is
-// extended is that of each machine.
+// IsAssigned reports whether a script gives a variable a value of its own. A=${A:-1} only gives it a default, and so does an assignment
+// after a test whether it is set. A search path that is extended is that of each machine.
 func IsAssigned(script, name string) bool {
 	quoted := regexp.QuoteMeta(name)
+	script = destructuring().ReplaceAllString(comment().ReplaceAllString(script, ""), "")
+	test := regexp.MustCompile(`-[znv] +"?\$?\{?` + quoted + `\b|\$\{` + quoted + `:?[-=+?]|["']` + quoted + `["'] +(not +)?in +os\.environ`)
+	if at := test.FindStringIndex(script); at != nil && !slices.Contains(searchPaths, name) {
+		script = script[:at[1]]
+	}
 	assignment := regexp.MustCompile(`(?:^|[\s;&|(])` + quoted + `=(\S*)|\b(?:for|read(?:\s+-?\w+)*?|env\s+-u)\s+` + quoted + `\b|` +
 		`["']` + quoted + `["']\]\s*=[^=]`)
-	return slices.ContainsFunc(assignment.FindAllStringSubmatch(comment().ReplaceAllString(script, ""), -1), func(m []string) bool {
+	return slices.ContainsFunc(assignment.FindAllStringSubmatch(script, -1), func(m []string) bool {
 		return !slices.Contains(Spelled(m[1]), name) || slices.Contains(searchPaths, name)
 	})
 }

@@ -137,10 +137,17 @@ func (m *Missed) findPath(t *Trace, failed bool) (needed string) {
 		needed = cmp.Or(needed, m.checked[id])
 	}
 	for _, l := range t.Listings {
-		if seen, known := m.sets[l.Names]; known && !path.IsAbs(l.Dir) {
-			if v := m.addListing(l, seen, failed); needed == "" {
-				needed = cmp.Or(m.findAsked(t, l, v, len(seen) == 0), m.findGlobbed(t, l, v))
-			}
+		seen, known := m.sets[l.Names]
+		if !known || path.IsAbs(l.Dir) {
+			continue
+		}
+		scripts := m.code.scripts(t, m.sets, nil)
+		isForModules := l.Python && !slices.ContainsFunc(scripts, func(s *scriptscan.Script) bool { return s.Listings().HasCall })
+		if isForModules {
+			l.Extensions = nil
+		}
+		if v := m.addListing(l, seen, failed); needed == "" {
+			needed = cmp.Or(m.findAsked(t, l, v, len(seen) == 0, isForModules), m.findGlobbed(scripts, l, v))
 		}
 	}
 	return needed
@@ -205,29 +212,32 @@ func (m *Missed) isImportable(p string) bool {
 
 // findAsked returns an unsent path that a listing has asked for. Many programs list a directory without a use for all of it, so that takes
 // more: it was empty, the task has read a file of the same kind there, or its Python code names the file.
-func (m *Missed) findAsked(t *Trace, l Listing, v *view, isEmpty bool) string {
+// isForModules means that no code of the user has listed it, but only Python's imports.
+func (m *Missed) findAsked(t *Trace, l Listing, v *view, isEmpty, isForModules bool) string {
 	if v.first == "" || isEmpty && !(l.Python && l.Dir == ".") {
 		return v.first
 	}
 	for a := range t.All(m.sets) {
 		ext := path.Ext(a.Path)
 		isKind := ext != "" && a.Use&Opened != 0 && a.IsRead() && path.Dir(a.Path) == l.Dir && !(l.Python && IsModule(a.Path))
-		if name := v.unsent[wish{name: ext}]; isKind && name != "" {
+		if name := v.unsent[wish{name: ext}]; isKind && name != "" && !isForModules {
 			return name
 		}
 	}
 	return m.python.find(v.unsent, t, m.sets, nil)
 }
 
-// findGlobbed returns a path that a listing has not shown, and that a glob in the task's code matches.
-func (m *Missed) findGlobbed(t *Trace, l Listing, v *view) string {
-	if l.Python {
-		return ""
-	}
-	for _, script := range m.code.scripts(t, m.sets, nil) {
-		for _, glob := range script.Globs() {
+// findGlobbed returns a path that a listing has not shown, and that a glob in the task's code matches. Where Python lists for modules too,
+// only a glob counts that is known to be for that directory.
+func (m *Missed) findGlobbed(scripts []*scriptscan.Script, l Listing, v *view) string {
+	for _, script := range scripts {
+		globs, anyDir := script.Listings().Globs, "**/"
+		if l.Python {
+			globs, anyDir = script.Listings().Called, ""
+		}
+		for _, glob := range globs {
 			if _, known := v.byGlob[glob]; !known {
-				v.byGlob[glob] = m.match(glob, l.Dir, v)
+				v.byGlob[glob] = m.match(anyDir+glob, l.Dir, v)
 			}
 			if p := v.byGlob[glob]; p != "" {
 				return p
@@ -240,7 +250,7 @@ func (m *Missed) findGlobbed(t *Trace, l Listing, v *view) string {
 func (m *Missed) match(glob, dir string, v *view) string {
 	for _, id := range v.ids {
 		for _, p := range m.unlisted(dir, m.sets[id]) {
-			if doublestar.MatchUnvalidated("**/"+glob, p) && m.absence(p) >= OfItem {
+			if doublestar.MatchUnvalidated(glob, p) && m.absence(p) >= OfItem {
 				return p
 			}
 		}

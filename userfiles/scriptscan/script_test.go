@@ -22,13 +22,14 @@ func TestGlobs(t *testing.T) {
 		"case $1 in\n  *.gz) zcat;;\nesac":            "",
 		`[[ $1 == *.tif ]] && echo ${1%*.tif} # *.b`:  "",
 	} {
-		if got := strings.Join(NewCommand(code).Globs(), " "); got != want {
+		if got := strings.Join(NewCommand(code).Listings().Globs, " "); got != want {
 			t.Errorf("%s: got %q, want %q", code, got, want)
 		}
 	}
 }
 
 func TestReadVariables(t *testing.T) {
+	const makefile = ".PHONY: deploy\n%.n: %.csv\n\twc $<\ndeploy:\n\techo $(RATE)\n"
 	const helper = "def option(name): return os.environ.get(name, 1)"
 	for _, c := range []struct {
 		files  []string // names and contents
@@ -45,6 +46,13 @@ func TestReadVariables(t *testing.T) {
 		{[]string{"sub/Makefile", "RATE ?= 1\nall: ; echo $(RATE)"}, true},
 		{[]string{"Makefile", "RATE := 1\nall: ; echo $(RATE)"}, false},
 		{[]string{"a.sh", "echo $(RATE)"}, false},
+		{[]string{"a.py", `e = os.environ; e.get("RATE")`}, true},
+		{[]string{"a.py", `env = os.environ.copy(); row["RATE"]`}, false},
+		{[]string{"Makefile", makefile, "a.sh", "make -s {.}.n"}, false},
+		{[]string{"Makefile", makefile, "a.sh", "make deploy"}, true},
+		{[]string{"Makefile", makefile, "a.sh", `make "$1"`}, true},
+		{[]string{"Makefile", makefile + "all: deploy"}, true},
+		{[]string{"Makefile", "deploy:\n\techo $(RATE)"}, true},
 	} {
 		var scripts []*Script
 		for file := range slices.Chunk(c.files, 2) {
@@ -65,7 +73,7 @@ func FuzzScript(f *testing.F) {
 		if read := ReadVariables([]*Script{script}, []string{"A"}); read != nil && !strings.Contains(code, "A") {
 			t.Errorf("got %q, want nothing that the code lacks", read)
 		}
-		for _, glob := range script.Globs() {
+		for _, glob := range script.Listings().Globs {
 			if !doublestar.ValidatePattern(glob) {
 				t.Errorf("got %q, want a valid pattern", glob)
 			}

@@ -55,7 +55,7 @@ func (m *Missed) names(dir string) []string {
 }
 
 func (m *Missed) absence(name string) deps.Absence {
-	if !m.isBeside(name) {
+	if !m.isBeside(name) || !(&deps.Scope{Dir: m.dir.Path}).Counts(name+"/any", 0) { // as for caches
 		return deps.Intended
 	}
 	if _, err := os.Stat(filepath.Join(m.dir.Path, name)); err != nil {

@@ -27,7 +27,8 @@ func listing(dir, seen string, python bool) *deps.Trace {
 
 func TestMissed(t *testing.T) {
 	dir := treetest.Write(t, map[string]string{"p.hcl": "", "a.txt": "", "my b": "", ".rc": "", "d/1": "", "d/2": "", "d/.hidden": "",
-		"d/x.log": "", "lib/m.py": "", "lib/n.py": "", "lib/notes": "", "scratch/1": "", "out/a/res/1": "",
+		"d/x.log": "", "lib/m.py": "", "lib/n.py": "", "lib/notes": "", "scratch/1": "", "__pycache__/m.pyc": "", ".cache/a": "",
+		"out/a/res/1":  "",
 		".sheafignore": "*.log\nscratch/"})
 	b, job := &Builder{UI: &output.UI{Stderr: io.Discard}, ResultDir: filepath.Join(dir, "out")}, shellJob(dir, "a", "true")
 	attach(t, b, dir, job)
@@ -40,6 +41,7 @@ func TestMissed(t *testing.T) {
 		"directory":         {probing("d"), false, `"d/"`},
 		"many":              {probing("a.txt", "d/1", ".rc", "d/2", "my b"), false, `".rc", "a.txt", "d/1" and 2 more`},
 		"ignored":           {probing("d/x.log", "scratch", "scratch/1"), false, ""},
+		"caches":            {probing("__pycache__/m.pyc", ".cache"), false, ""},
 		"own":               {probing("p.hcl", "out", "out/a/res/1"), false, ""},
 		"elsewhere":         {probing(filepath.Join(dir, "a.txt"), "..", "."), false, ""},
 		"found":             {&deps.Trace{Accesses: []deps.Access{{Path: "a.txt", Stamp: deps.Stamp{Kind: deps.File}}}}, false, ""},

@@ -110,7 +110,7 @@ func (m *Missed) Warning(except string) string {
 	for _, p := range paths {
 		names.Add(p)
 	}
-	flags, covering := "", cover(paths)
+	flags, covering := "", m.cover(paths)
 	for _, p := range covering[:min(len(covering), phrase.MaxExamples)] {
 		flags += " -with " + phrase.ShellQuote(p)
 	}
@@ -118,13 +118,17 @@ func (m *Missed) Warning(except string) string {
 		"\nto send them, add" + flags + "; if tasks do not need them, add -ignore PATH"
 }
 
-// cover returns sorted paths, with a directory in the place of several files in it.
-func cover(paths []string) (covering []string) {
+// cover returns sorted paths, with a directory in the place of several files in it. That would not send a secret.
+func (m *Missed) cover(paths []string) (covering []string) {
 	counts := map[string]int{}
 	for _, p := range paths {
 		counts[path.Dir(p)]++
 	}
 	for _, p := range paths {
+		if m.tree.isSecret(p) {
+			covering = append(covering, p)
+			continue
+		}
 		if dir := path.Dir(p); !IsAncestor(dir) && counts[dir] > 1 {
 			p = dir
 		}

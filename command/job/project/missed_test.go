@@ -76,8 +76,7 @@ func TestMissed(t *testing.T) {
 			want: []string{"in/a", "in/b"}},
 		"Python's listing": {traces: []*deps.Trace{listed(python, "main.py")}},
 		"Python's listing, and a file of that kind": {
-			traces: []*deps.Trace{listed(deps.Listing{Dir: ".", Python: true, Extensions: []string{".csv"}})},
-			want:   []string{"my data.csv"}},
+			traces: []*deps.Trace{listed(deps.Listing{Dir: ".", Python: true, Extensions: []string{".csv"}})}},
 		"Python's listing, and a failure": {traces: []*deps.Trace{listed(python, "main.py")}, failed: true,
 			want: []string{"pkg", "util.py"}},
 	} {
@@ -108,6 +107,7 @@ func TestWhatFailsATask(t *testing.T) {
 		"glob in a comment":       {trace: listed(items, "a"), code: "ls # in/*"},
 		"bare glob":               {trace: listed(items, "a"), code: "ls *"},
 		"glob without a listing":  {trace: probed(), code: "cat in/*"},
+		"Python's glob":           {trace: listed(modules, "a"), code: `python -c 'glob.glob("in/*")'`, want: "in/b"},
 		"Python lists for module": {trace: listed(modules, "a"), code: "cat in/*"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -80,7 +80,7 @@ func (s server) snapshot(ctx context.Context, request ListRequest) (_ *Snapshot,
 		return nil, err
 	}
 	scan.HideKeys(func(p string) mirror.Stat { return result.Manifest[p].There })
-	result.Listing, result.Partials = scan.Listing, scan.Partials
+	result.Listing, result.Partials, result.Closed = scan.Listing, scan.Partials, scan.Closed
 	result.Removals = s.findRemovals(result, request.Within == "")
 	if request.OnlyChanged {
 		result.dropUnchanged(request.Within)

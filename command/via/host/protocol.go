@@ -6,6 +6,7 @@ package host
 
 import (
 	"io"
+	"io/fs"
 	"time"
 
 	"github.com/hashicorp/yamux"
@@ -69,7 +70,8 @@ type Snapshot struct {
 	IsNew    bool
 	Runs     []Run
 	Listing  mirror.Listing
-	Weak     map[string]bool // as in [mirror.Scan]; not with OnlyChanged
+	Weak     map[string]bool        // as in [mirror.Scan]; not with OnlyChanged
+	Closed   map[string]fs.FileMode // likewise, but always
 	Manifest mirror.Manifest
 	Partials mirror.Partials
 	Removals

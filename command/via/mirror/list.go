@@ -25,6 +25,8 @@ type Scan struct {
 	Rules    Rules
 	// Weak has the files whose marks may stay after an edit.
 	Weak map[string]bool
+	// Closed has the modes of the directories that not everybody may read.
+	Closed map[string]fs.FileMode
 
 	*classifier
 	keys      map[string]bool // the files of HideKeys
@@ -82,7 +84,7 @@ func List(root string, rules Rules, within string) (*Scan, error) {
 
 func newScan(root string, rules Rules, within string) *Scan {
 	return &Scan{Listing: Listing{}, Partials: Partials{}, Rules: rules, Weak: map[string]bool{}, classifier: newClassifier(root, rules),
-		within: within, keys: map[string]bool{}}
+		within: within, keys: map[string]bool{}, Closed: map[string]fs.FileMode{}}
 }
 
 // Root returns the directory that was listed.
@@ -113,6 +115,9 @@ func (s *Scan) addDir(dir string) error {
 			s.Listing[p] = Stat{Kind: Ignored}
 		case e.IsDir():
 			s.Listing[p] = Stat{Kind: Dir}
+			if info, err := e.Info(); err == nil && info.Mode()&0o055 != 0o055 {
+				s.Closed[p] = info.Mode().Perm()
+			}
 			if err := s.addDir(p); err != nil {
 				return err
 			}

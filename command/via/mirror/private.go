@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 	"github.com/sheaf-run/agent/userfiles/deps"
 	"github.com/sheaf-run/agent/userfiles/ignore"
@@ -123,4 +124,18 @@ func (s *Scan) Unsent(state State) (paths []string) {
 func (s State) Displaces(p string) bool {
 	isOutput := slices.ContainsFunc(s.Outs, func(out string) bool { return strings.HasPrefix(p, out) })
 	return isOutput && s.Here[p].Kind == File && s.There[p].Kind == File && s.Manifest[p] == Record{} && s.isUnsent(p)
+}
+
+// WithinItems returns those of some paths that are below an item.
+func (s *Scan) WithinItems(paths []string) (within phrase.Examples) {
+	for _, p := range paths {
+		dir := parent(p)
+		for dir != "" && !s.items[dir] {
+			dir = parent(dir)
+		}
+		if dir != "" {
+			within.Add(p)
+		}
+	}
+	return within
 }

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -51,6 +52,9 @@ func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is
 
 // Tree changes one side. It writes nothing outside its root or through a link, and replaces only the version that its caller expects.
 type Tree struct {
+	// Closed is that of the other side's [Scan]. New directories get these modes.
+	Closed map[string]fs.FileMode
+
 	root string
 	// listed, if set, has the only directories that may exist already. A file system may have other names for them, such as GIT~1.
 	listed Listing
@@ -87,8 +91,8 @@ func (t *Tree) makeDir(dir string) error {
 	if err := t.makeDir(parent(dir)); err != nil {
 		return err
 	}
-	mode := fs.FileMode(0o777)
-	if workdir.IsAside(path.Base(parent(dir))) { // the modes that protect kept files on the other side do not travel
+	mode := cmp.Or(t.Closed[dir], 0o777).Perm() | 0o700
+	if workdir.IsAside(path.Base(parent(dir))) { // the other side does not know what the user has closed here
 		mode = 0o700
 	}
 	err := os.Mkdir(t.name(dir), mode)
