@@ -21,6 +21,8 @@ type Change struct {
 	Staged string      // the path in the FS of a finished file, link or tree; "" removes Name
 	Seen   fs.FileInfo // Name when the caller judged it; nil if it was absent
 	Keep   Reason      // "" if that version may be destroyed
+	// Stays is set alone, for a journal that belongs to the staged version of its database already.
+	Stays bool
 }
 
 // Dir is a directory of the user. Only [Dir.HasJournal] may be called concurrently.
@@ -113,6 +115,9 @@ func (d *Dir) Apply(changes ...Change) error {
 // judge compares a change with what is at its name now.
 func (d *Dir) judge(c Change) (s *step, err error) {
 	s = &step{Change: c, path: d.path(c.Name)}
+	if c.Stays {
+		return s, nil
+	}
 	if s.old, err = lstat(d.fsys, s.path); s.old == nil {
 		return s, err
 	}

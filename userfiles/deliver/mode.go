@@ -10,8 +10,6 @@ import (
 
 // This file keeps files from becoming readable or writable for more people. Some file systems have no modes, so no error of chmod counts.
 
-const groupBits = 0o070
-
 var errTaken = errors.New("the name is in use")
 
 // Narrow returns a mode without the permissions that the group and others do not have in an old one.
@@ -47,10 +45,13 @@ func KeepPrivate(fsys FS, old, staged string) error {
 	return nil
 }
 
-// withoutGroup returns a mode in which the group has no more permissions than others.
-func withoutGroup(mode fs.FileMode) fs.FileMode { return mode &^ (groupBits &^ (mode << 3)) }
+// withoutGroup returns a mode in which the group does not matter: it and others have only what both had.
+func withoutGroup(mode fs.FileMode) fs.FileMode {
+	common := mode >> 3 & mode & 0o7
+	return mode&^0o77 | common<<3 | common
+}
 
-// setAccess gives a file a mode, and the group of a model. If that is impossible, its own group gains nothing.
+// setAccess gives a file a mode, and the group of a model. If that is impossible, nobody gains a permission.
 func setAccess(fsys FS, name string, mode fs.FileMode, model fs.FileInfo) {
 	if mode != withoutGroup(mode) && fsys.Lchown(name, -1, inode.Group(model)) != nil {
 		mode = withoutGroup(mode)

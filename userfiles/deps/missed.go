@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/bmatcuk/doublestar/v4"
 
@@ -70,6 +71,8 @@ type view struct {
 	first  string // of the unsent paths
 	unsent wanted
 	byGlob map[string]string // the first missed path that each matches
+
+	isIncomplete bool // they have lacked an unsent path or an item
 }
 
 // NewMissed returns an empty Missed. Paths outside a scope are never missed. The traces of a job have none of the user's files, so it has no
@@ -136,18 +139,18 @@ func (m *Missed) findPath(t *Trace, failed bool) (needed string) {
 		}
 		needed = cmp.Or(needed, m.checked[id])
 	}
+	scripts := sync.OnceValue(func() []*scriptscan.Script { return m.code.scripts(t, m.sets, nil) })
 	for _, l := range t.Listings {
 		seen, known := m.sets[l.Names]
 		if !known || path.IsAbs(l.Dir) {
 			continue
 		}
-		scripts := m.code.scripts(t, m.sets, nil)
-		isForModules := l.Python && !slices.ContainsFunc(scripts, func(s *scriptscan.Script) bool { return s.Listings().HasCall })
+		isForModules := l.Python && !slices.ContainsFunc(scripts(), func(s *scriptscan.Script) bool { return s.Listings().HasCall })
 		if isForModules {
 			l.Extensions = nil
 		}
-		if v := m.addListing(l, seen, failed); needed == "" {
-			needed = cmp.Or(m.findAsked(t, l, v, len(seen) == 0, isForModules), m.findGlobbed(scripts, l, v))
+		if v := m.addListing(l, seen, failed); needed == "" && v.isIncomplete {
+			needed = cmp.Or(m.findAsked(t, l, v, len(seen) == 0, isForModules), m.findGlobbed(scripts(), l, v))
 		}
 	}
 	return needed
@@ -194,6 +197,7 @@ func (m *Missed) addListing(l Listing, seen []Access, failed bool) *view {
 	maps.DeleteFunc(v.byGlob, func(_, p string) bool { return p == "" })
 	for _, p := range m.unlisted(l.Dir, seen) {
 		why := m.absence(p)
+		v.isIncomplete = v.isIncomplete || why >= OfItem
 		if why == Unsent {
 			v.first = cmp.Or(v.first, p)
 			v.unsent.add(p)

@@ -135,13 +135,13 @@ func (s *Scan) addDir(dir string) error {
 	return nil
 }
 
-// addListed lets secrets travel as if -with had named them. Their paths are absolute.
+// addListed lets the secrets travel that .sheafignore lists. Their paths are absolute.
 func (s *Scan) addListed(secrets []string) {
 	for _, name := range secrets {
 		p, err := filepath.Rel(s.root, name)
-		if p = filepath.ToSlash(p); err == nil && filepath.IsLocal(p) && !s.ignores.Matches(p, false) {
-			s.Rules.With = append(slices.Clip(s.Rules.With), p)
-			s.addWith(p)
+		if p = filepath.ToSlash(p); err == nil && filepath.IsLocal(p) {
+			s.Rules.Listed = append(s.Rules.Listed, p)
+			addWithParents(s.listed, p)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func (s *Scan) addFile(p string, e fs.DirEntry, info fs.FileInfo, err error) err
 func (s *Scan) HideKeys(recorded func(p string) Stat) {
 	var paths []string
 	for p, stat := range s.Listing {
-		if stat.Kind == File && stat != recorded(p) && !s.with[p] && !s.items[p] {
+		if stat.Kind == File && stat != recorded(p) && !s.with[p] && !s.listed[p] && !s.items[p] {
 			paths = append(paths, p)
 		}
 	}

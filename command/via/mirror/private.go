@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/phrase"
+	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/workdir"
 	"github.com/sheaf-run/agent/userfiles/deps"
 	"github.com/sheaf-run/agent/userfiles/ignore"
@@ -59,6 +60,14 @@ func (s *Scan) findPrivate(named Selection) error {
 		}
 	}
 	s.publishNamed(named)
+	for _, p := range s.Rules.Listed {
+		s.publish(p)
+	}
+	for p := range s.private { // a database is incomplete without its journals
+		if database := sheaf.JournalOf(p); s.Listing[database].Kind == File && !s.private[database] {
+			delete(s.private, p)
+		}
+	}
 	return nil
 }
 
@@ -73,7 +82,7 @@ func (s *Scan) publish(p string) {
 func (s *Scan) publishNamed(named Selection) {
 	whole, stems := map[string]bool{}, map[string]bool{}
 	var globs []string
-	for _, p := range slices.Concat(s.Rules.With, named.Items, named.Words) {
+	for _, p := range slices.Concat(named.With, named.Items, named.Words) {
 		if whole[p] = p != named.Out; s.Listing[p].Kind == Absent && strings.ContainsAny(p, "*?[") {
 			globs = append(globs, p)
 		}

@@ -29,6 +29,7 @@ const (
 type Rules struct {
 	Ignores *ignore.List
 	With    []string
+	Listed  []string // the secrets that .sheafignore has as !PATH
 	// Out is the directory of -o, or "" if that is the top or none. All that tasks write there returns, whatever its name.
 	Out string
 }
@@ -42,25 +43,30 @@ type classifier struct {
 	ignores *ignore.List
 	out     string
 	with    map[string]bool // false for the directories above such paths
+	listed  map[string]bool // likewise
 	dirs    map[string]Class
 }
 
 func newClassifier(root string, rules Rules) *classifier {
-	c := &classifier{root: root, ignores: rules.Ignores, out: rules.Out, with: map[string]bool{}, dirs: map[string]Class{"": Travels}}
+	c := &classifier{root: root, ignores: rules.Ignores, out: rules.Out, with: map[string]bool{}, listed: map[string]bool{},
+		dirs: map[string]Class{"": Travels}}
 	if c.ignores == nil {
 		c.ignores = new(ignore.List)
 	}
 	for _, p := range rules.With {
-		c.addWith(p)
+		addWithParents(c.with, p)
+	}
+	for _, p := range rules.Listed {
+		addWithParents(c.listed, p)
 	}
 	return c
 }
 
-func (c *classifier) addWith(p string) {
-	for dir := parent(p); dir != "" && !c.with[dir]; dir = parent(dir) {
-		c.with[dir] = false
+func addWithParents(paths map[string]bool, p string) {
+	for dir := parent(p); dir != "" && !paths[dir]; dir = parent(dir) {
+		paths[dir] = false
 	}
-	c.with[p] = true
+	paths[p] = true
 }
 
 // class returns the class of a path, which need not exist on this side.
@@ -80,12 +86,16 @@ func (c *classifier) classify(p string, isDir bool) Class {
 	above := c.class(parent(p), true)
 	name := strings.ToLower(path.Base(p)) // the file system may ignore case
 	_, leadsToWith := c.with[p]
+	isListed, leadsToListed := c.listed[p]
+	isSecret := ignore.HasSecretName(name) && !isListed
 	switch {
 	case above == Travels && isDir && workdir.IsAside(name):
 		return OnlyFetched
 	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix) && name != workdir.StateDir:
 		return Stays
-	case ignore.HasToolName(name), ignore.HasSecretName(name), isDir && ignore.IsToolDir(filepath.Join(c.root, p)):
+	case leadsToListed && (isSecret || above == OnlySent) && !c.ignores.Matches(p, isDir): // nothing else travels there
+		return OnlySent
+	case ignore.HasToolName(name), isSecret, isDir && ignore.IsToolDir(filepath.Join(c.root, p)):
 		switch {
 		case leadsToWith:
 			return OnlySent

@@ -51,6 +51,8 @@ type destination struct {
 	// kept has the files of the directory's own result that the commit leaves alone. With keepsAllNested, those are all in its directories.
 	kept           nameSet
 	keepsAllNested bool
+	// journals has those of the staged result by their directories, if an interrupted commit may have installed some.
+	journals map[string][]string
 }
 
 func newDestination(root *os.Root, sum *Summary, interrupt func() error) *destination {
@@ -83,11 +85,22 @@ func (d *destination) commit(ctx context.Context) error {
 	if info, err := lstat(d.root, installingList); info == nil {
 		return err
 	}
-	names := topLevel
+	names, isResumed := topLevel, next == nil
 	if next, err = readPrior(d.root, installingList); err != nil {
 		return err
 	} else if next != nil {
 		names = next.topLevel()
+	}
+	if d.journals = map[string][]string{}; next != nil && isResumed {
+		err = next.each(false, func(name string, _ entry) error {
+			if sheaf.JournalOf(name) != "" {
+				d.journals[path.Dir(name)] = append(d.journals[path.Dir(name)], name)
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return err
 	}
 	if err := d.install(".", names); err != nil {
 		return err
@@ -172,6 +185,11 @@ func (d *destination) install(dir string, names []string) (err error) {
 		}
 	}
 	var changes []deliver.Change
+	for _, journal := range d.journals[dir] {
+		if staged, _ := lstat(d.fsys, stagingDir+"/"+journal); staged == nil {
+			changes = append(changes, deliver.Change{Name: journal, Stays: true})
+		}
+	}
 	for _, name := range names {
 		c := deliver.Change{Name: path.Join(dir, name), Staged: path.Join(stagingDir, dir, name), Keep: deliver.Edited}
 		staged, err := lstat(d.fsys, c.Staged)

@@ -428,3 +428,32 @@ func put(t *testing.T, path, content string) {
 		t.Fatal(err)
 	}
 }
+
+// TestDatabaseOfInterruptedCommit: the recovery took the journal that was installed already for the user's, and moved it aside.
+func TestDatabaseOfInterruptedCommit(t *testing.T) {
+	source := func(version string) Source {
+		w := &fakeRun{}
+		w.file("x.db", "SQLite format 3\x00"+version)
+		w.file("x.db-wal", "rows "+version)
+		src := w.source()
+		src.Run = sheaf.RunID("run-" + version)
+		return src
+	}
+	for steps, err := 0, errors.ErrUnsupported; err != nil; steps++ {
+		dir, left := t.TempDir(), steps
+		write(t, dir, source("1"))
+		_, err = writeWithRules(t.Context(), dir, source("2"), nil, func() error {
+			if left--; left < 0 {
+				return errors.ErrUnsupported
+			}
+			return nil
+		})
+		failed := (&fakeRun{}).source()
+		failed.Run, failed.Incomplete = "run-3", true
+		write(t, dir, failed)
+		all := snapshot(t, filepath.Join(dir, PreviousDir, "outputs/o"))
+		if version, _ := strings.CutPrefix(all["x.db"], "SQLite format 3\x00"); all["x.db-wal"] != "rows "+version {
+			t.Fatalf("after %d steps: got %q, want a database with its journal", steps, all)
+		}
+	}
+}

@@ -45,14 +45,14 @@ func (w *writer) writeOutputs(ctx context.Context) error {
 		var waiting []*download
 		var next batch
 		flush := func() error {
-			b := next
+			b, downloads := next, waiting
+			next, waiting = batch{}, nil
 			g.Go(func() error { w.prefetch(ctx, b); return nil })
-			for _, j := range waiting {
+			for _, j := range downloads {
 				if !send(ctx, ordered, j) || j.line.Link == "" && !send(ctx, todo, j) {
 					return ctx.Err()
 				}
 			}
-			waiting, next = waiting[:0], batch{}
 			return nil
 		}
 		err := w.eachLine(func(l *output.Line) error {
@@ -67,7 +67,10 @@ func (w *writer) writeOutputs(ctx context.Context) error {
 			}
 			return nil
 		})
-		return cmp.Or(err, flush())
+		if err != nil {
+			return err
+		}
+		return flush()
 	})
 	for range Workers {
 		g.Go(func() error {

@@ -75,3 +75,17 @@ func TestSmallPartsComeInBatches(t *testing.T) {
 		t.Errorf("got %d batches and %d single requests, want 3 and 6", got, singles)
 	}
 }
+
+// TestErrorAmongBatches: the command crashed if a download failed while a batch was waiting.
+func TestErrorAmongBatches(t *testing.T) {
+	w, errBroken := &fakeRun{}, sheaf.Unavailable.New("broken")
+	for i := range 4 * maxBatchParts {
+		w.file(fmt.Sprint(i), "content")
+	}
+	src := w.source()
+	src.FetchSmall = func(context.Context, []FilePart) [][]byte { return nil }
+	src.Fetch = func(context.Context, sheaf.File, sheaf.Part, int64) (io.ReadCloser, error) { return nil, errBroken }
+	if _, err := Write(t.Context(), t.TempDir(), src); !errors.Is(err, errBroken) {
+		t.Errorf("got %v, want %v", err, errBroken)
+	}
+}

@@ -55,7 +55,7 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	for _, file := range c.files {
 		d.Reserve(file, partition)
 	}
-	for group := range deliver.Groups(c.moves, func(move deliver.Change) string { return move.Name }) {
+	for group := range deliver.Groups(append(c.moves, c.journalsOfOthers()...), func(move deliver.Change) string { return move.Name }) {
 		if err := d.files.Apply(group...); err != nil {
 			return nil, fmt.Errorf("move output %q into place: %w", d.Path(group[0].Name), cmp.Or(errors.Unwrap(err), err))
 		}

@@ -4,6 +4,7 @@ import (
 	"os"
 
 	"github.com/sheaf-run/agent/resume/onlycopy"
+	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/removals"
 )
@@ -77,6 +78,29 @@ func (c *commit) protect() (unmarked []string, err error) {
 		d.Guard.OnlyCopies.Add(c.files...)
 	}
 	return unmarked, nil
+}
+
+// journalsOfOthers returns the outputs of other items that are named like journals of this task's. They stay, as for cp {} {out} of all files.
+func (c *commit) journalsOfOthers() (stay []deliver.Change) {
+	d := c.dir
+	for _, move := range c.moves {
+		if !d.files.HasJournal(move.Name, move.Seen) {
+			continue
+		}
+		for _, suffix := range sheaf.JournalSuffixes {
+			name := move.Name + suffix
+			owner, isTaken := d.Owner(name)
+			isOfOther := isTaken && owner != c.partition && owner != Item
+			if isRecorded, isEditedOrOthers := c.find(name); !isTaken && isRecorded && isEditedOrOthers {
+				_, isEdited := d.Guard.FindOutput(name, nil)
+				isOfOther = !isEdited
+			}
+			if isOfOther {
+				stay = append(stay, deliver.Change{Name: name, Stays: true})
+			}
+		}
+	}
+	return stay
 }
 
 // whyKeep judges an existing regular file. If this task has consumed a file, so has most likely an earlier one that has left no mark.

@@ -14,7 +14,6 @@ import (
 
 	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/internal/inode"
-	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
@@ -104,8 +103,8 @@ func (r *Receiver) moveFiles(task Task, files []File) error {
 			defer func() { _ = os.Chtimes(dir, time.Time{}, info.ModTime()) }() // only its owner can
 		}
 	}
-	deleted := r.deletedJournals(task, first.Path)
-	changes := slices.Clone(deleted)
+	journals := r.otherJournals(task, files)
+	changes := slices.Clone(journals)
 	var notes []func()
 	for _, f := range files {
 		notes = append(notes, r.noteMove(task, f))
@@ -127,8 +126,10 @@ func (r *Receiver) moveFiles(task Task, files []File) error {
 	if err := r.files.Apply(changes...); err != nil {
 		return err
 	}
-	for _, c := range deleted {
-		r.onReturn(r.tree.Local(c.Name))
+	for _, c := range journals {
+		if !c.Stays {
+			r.onReturn(r.tree.Local(c.Name))
+		}
 	}
 	for _, note := range notes {
 		note()
@@ -196,15 +197,17 @@ func (r *Receiver) noteMove(task Task, f File) func() {
 	}
 }
 
-// deletedJournals returns the removals of the journals that a task has deleted from a database.
-func (r *Receiver) deletedJournals(task Task, database string) (changes []deliver.Change) {
-	for _, p := range task.DeletedJournals {
-		if _, sent := r.tree.Entry(p); !sent || sheaf.JournalOf(p) != database {
+// otherJournals returns the changes for the journals that a task was sent with the first of some files, and has deleted or left unchanged.
+func (r *Receiver) otherJournals(task Task, files []File) (changes []deliver.Change) {
+	for _, p := range r.tree.JournalsOf(files[0].Path) {
+		name := r.tree.Resolve(p, true)
+		_, sent := r.tree.Entry(p)
+		if !sent || r.tree.Changed(p) || slices.ContainsFunc(files, func(f File) bool { return f.destination == name }) {
 			continue
 		}
-		if seen, err := os.Lstat(r.tree.Local(p)); err == nil && !r.tree.Changed(p) {
-			changes = append(changes, deliver.Change{Name: r.tree.Resolve(p, true), Seen: seen})
-		}
+		c := deliver.Change{Name: name, Stays: !slices.Contains(task.DeletedJournals, p)}
+		c.Seen, _ = os.Lstat(r.tree.Local(p)) // it may be gone by now
+		changes = append(changes, c)
 	}
 	return changes
 }

@@ -99,3 +99,12 @@ func TestReturnedPathsAreConfined(t *testing.T) {
 		}
 	}
 }
+
+// TestUnchangedJournalStays: a database whose mode a task had changed lost the rows in its journal.
+func TestUnchangedJournalStays(t *testing.T) {
+	const database = "SQLite format 3\x00"
+	r := submit(t, map[string]string{"db": database, "db-wal": "rows"})
+	moves, err := r.Check(Task{}, []File{download(t, "db", database)})
+	must(t, errors.Join(err, r.Move(Task{}, moves)))
+	checkContent(t, "db-wal", "rows")
+}
