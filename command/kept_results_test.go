@@ -106,5 +106,5 @@ func TestMissedFileIsSent(t *testing.T) {
 			t.Errorf("%s: got %+v, want the output %q", spec, got, want)
 		}
 	}
-	wantExit(t, exit.RunFailed, `looked for the secret file ".env"`, "job", "run", "-local", "secret.hcl")
+	wantExit(t, exit.RunFailed, `".env" looks like a secret`, "job", "run", "-local", "secret.hcl")
 }

@@ -95,6 +95,8 @@ func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string
 			path += sep + fmt.Sprint("size=", len(packContent))
 		case p.Name == "node" && p.Required && p.In == "query":
 			path += sep + "node=" + string(s.firstNode())
+		case p.Name == "file" && p.Required:
+			path += sep + "file=0/1/o/a"
 		case p.Required && p.In == "query":
 			path += sep + p.Name + "=0"
 		case p.Name == "index" && row.Path == "/v1/events":

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
-	"github.com/sheaf-run/agent/userfiles/deliver"
+	"github.com/sheaf-run/agent/internal/deliver"
 )
 
 // preparation brings the mirror up to date for a command. It is executed again after a new login.

@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 		"sheaf/workdir"},
 	"data/workspace": {"sheaf", "data/beneath", "data/rmtree", "data/sparse", "data/inotify", "sheaf/workdir"},
 	"data/output": {"sheaf", "data/output", "data/beneath", "data/rmtree", "data/symlink", "data/sparse", "internal/durable",
-		"data/dialect", "data/bucket", "internal/copytree", "userfiles/deliver"},
+		"data/dialect", "data/bucket", "internal/copytree", "internal/deliver"},
 	"data/publish":       {"sheaf", "data/output", "data/sparse", "data/source", "data/bucket"},
 	"data/bucket":        {"sheaf", "data/source/s3"},
 	"drivers":            {"sheaf", "drivers/driverpb", "sheaf/workdir"},

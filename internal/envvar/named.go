@@ -112,7 +112,8 @@ func Read(script string, isShell bool) (names []string) {
 func IsAssigned(script, name string) bool {
 	quoted := regexp.QuoteMeta(name)
 	script = destructuring().ReplaceAllString(comment().ReplaceAllString(script, ""), "")
-	test := regexp.MustCompile(`-[znv] +"?\$?\{?` + quoted + `\b|\$\{` + quoted + `:?[-=+?]|["']` + quoted + `["'] +(not +)?in +os\.environ`)
+	test := regexp.MustCompile(`-[znv] +"?\$?\{?` + quoted + `\b|\$\{` + quoted + `:?[-=+?]|` +
+		`["']` + quoted + `["'] +(not +)?in +os\.environ`)
 	if at := test.FindStringIndex(script); at != nil && !slices.Contains(searchPaths, name) {
 		script = script[:at[1]]
 	}

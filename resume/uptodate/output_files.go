@@ -5,11 +5,11 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/deps"
 	"github.com/sheaf-run/agent/userfiles/removals"
 )

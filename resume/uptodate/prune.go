@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/resume/journal"
 	"github.com/sheaf-run/agent/resume/runpath"
 	"github.com/sheaf-run/agent/resume/stamp"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 

@@ -75,8 +75,8 @@ type view struct {
 	isIncomplete bool // they have lacked an unsent path or an item
 }
 
-// NewMissed returns an empty Missed. Paths outside a scope are never missed. The traces of a job have none of the user's files, so it has no
-// scope, and code has all its scripts. Otherwise that is the command.
+// NewMissed returns an empty Missed. Paths outside a scope are never missed. The traces of a job have none of the user's files, so it has
+// no scope, and code has all its scripts. Otherwise that is the command.
 func NewMissed(behind Behind, scope *Scope, code ...*scriptscan.Script) *Missed {
 	var inline []string
 	for _, script := range code {

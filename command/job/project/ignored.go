@@ -8,11 +8,11 @@ import (
 	"path"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/lazy"
 	"github.com/sheaf-run/agent/sheaf/subpath"
 	"github.com/sheaf-run/agent/sheaf/workdir"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/ignore"
 )
 

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/sheaf/workdir"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // Failed is the directory in which -keep-failed keeps the files of a run's failed tasks. It is created with its first file.

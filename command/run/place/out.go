@@ -18,8 +18,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // ErrSameOut begins the error about a path in the {out} of two tasks.

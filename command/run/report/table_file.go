@@ -7,8 +7,8 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/internal/resulttable"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // WasSaved reports whether this run has written results.csv. t may be nil.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/internal/netfs"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // ErrInUse means that a file of the user has changed since it was listed, or is open for writing.

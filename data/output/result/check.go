@@ -93,7 +93,8 @@ func Walk(dir string, fn func(name string) error) error {
 	for _, sub := range []string{".", FailedDir} {
 		old, err := findPrior(root, sub)
 		if old != nil {
-			err = (&destination{root: root}).eachFile(old, func(string) {}, func(f listedFile) error { return fn(path.Join(sub, f.name)) })
+			visit := func(f listedFile) error { return fn(path.Join(sub, f.name)) }
+			err = newDestination(root, nil, nil).eachFile(old, func(string) {}, visit)
 			if err == nil {
 				err = fn(old.list)
 			}

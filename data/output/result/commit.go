@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/sheaf/lazy"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 const (

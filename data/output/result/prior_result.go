@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/userfiles/deliver"
+	"github.com/sheaf-run/agent/internal/deliver"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/sheaf"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // coarsestTime is the resolution of modification times on FAT, the coarsest in use.

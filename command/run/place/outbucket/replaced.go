@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/run/place/outdir"
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/sheaf/workdir"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // An upload replaces only what the same item has written. Any other object is first copied aside, by the service. Objects carry their

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/sheaf/lazy"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"path"
 
-	"github.com/sheaf-run/agent/userfiles/deliver"
+	"github.com/sheaf-run/agent/internal/deliver"
 )
 
 // ownerWrite is the permission that a move needs in its directory.

@@ -3,9 +3,9 @@ package outdir
 import (
 	"os"
 
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/resume/onlycopy"
 	"github.com/sheaf-run/agent/sheaf"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/removals"
 )
 
@@ -80,7 +80,8 @@ func (c *commit) protect() (unmarked []string, err error) {
 	return unmarked, nil
 }
 
-// journalsOfOthers returns the outputs of other items that are named like journals of this task's. They stay, as for cp {} {out} of all files.
+// journalsOfOthers returns the outputs of other items that are named like journals of this task's. They stay: a command may copy
+// each file of a database.
 func (c *commit) journalsOfOthers() (stay []deliver.Change) {
 	d := c.dir
 	for _, move := range c.moves {

@@ -13,9 +13,9 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/internal/inode"
 	"github.com/sheaf-run/agent/sheaf/lazy"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 	"github.com/sheaf-run/agent/userfiles/userfile"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/job/project"
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/sheaf"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // taskCheck checks the files of one task, before any of them is moved.

@@ -3,7 +3,7 @@ package returned
 import (
 	"fmt"
 
-	"github.com/sheaf-run/agent/userfiles/deliver"
+	"github.com/sheaf-run/agent/internal/deliver"
 )
 
 // ConflictError means that two partitions have returned different content for one path.

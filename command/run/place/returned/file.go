@@ -11,7 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/job/project"
-	"github.com/sheaf-run/agent/userfiles/deliver"
+	"github.com/sheaf-run/agent/internal/deliver"
 )
 
 // File is a file, link or empty directory that a task has created or changed.

@@ -13,8 +13,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/job/project"
+	"github.com/sheaf-run/agent/internal/deliver"
 	"github.com/sheaf-run/agent/internal/inode"
-	"github.com/sheaf-run/agent/userfiles/deliver"
 )
 
 // Receiver moves returned files into place. Its methods must not be called concurrently.

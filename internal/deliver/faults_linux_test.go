@@ -12,11 +12,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf/workdir"
 )
 
-// mistake is a fault that is planted to show that the checks can fail.
-type mistake int
+// fault is planted to show that the checks can fail.
+type fault int
 
 const (
-	noMistake mistake = iota
+	noFault fault = iota
 	replacesBeforeKeeping
 	ignoresSeen
 	leavesJournal
@@ -31,7 +31,7 @@ type faultyFS struct {
 	isFull        bool // the stop is a full disk, and no kill
 	needSpace     map[int]bool
 	mounts        []string
-	mistake       mistake
+	fault         fault
 	delayed       map[string][]byte // the files that replacesBeforeKeeping has yet to write
 }
 
@@ -69,7 +69,7 @@ func (f *faultyFS) Lstat(name string) (fs.FileInfo, error) {
 	if err := f.call(false); err != nil {
 		return nil, err
 	}
-	if f.mistake == leavesJournal && sheaf.JournalOf(name) != "" && strings.HasPrefix(name, "out/") {
+	if f.fault == leavesJournal && sheaf.JournalOf(name) != "" && strings.HasPrefix(name, "out/") {
 		return nil, fs.ErrNotExist
 	}
 	return f.Root.Lstat(name)
@@ -101,7 +101,7 @@ func (f *faultyFS) Rename(from, to string) error {
 		if f.mount(from) != f.mount(to) {
 			return syscall.EXDEV
 		}
-		if content, err := f.ReadFile(from); err == nil && f.mistake == replacesBeforeKeeping && strings.Contains(to, workdir.KeptDir) {
+		if content, err := f.ReadFile(from); err == nil && f.fault == replacesBeforeKeeping && strings.Contains(to, workdir.KeptDir) {
 			f.delayed[to] = content
 			return f.Root.Remove(from)
 		}

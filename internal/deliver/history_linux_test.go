@@ -212,7 +212,7 @@ func (h *history) deliver(fsys *faultyFS) error {
 	fsys.Root, fsys.mounts, fsys.delayed, fsys.needSpace = h.root, h.mounts, map[string][]byte{}, map[int]bool{}
 	changes := slices.Clone(h.changes)
 	for i, c := range changes {
-		if fsys.mistake == ignoresSeen {
+		if fsys.fault == ignoresSeen {
 			changes[i].Seen, _ = h.root.Lstat("out/" + c.Name)
 		}
 		if c.Staged != "" {
@@ -298,16 +298,16 @@ func (h *history) run(first *faultyFS) (calls int, err error) {
 	return 0, fmt.Errorf("the repetition has failed: %w", stopErr)
 }
 
-func runHistories(t *testing.T, planted mistake) error {
+func runHistories(t *testing.T, planted fault) error {
 	const histories = 60
 	dir, err := os.MkdirTemp("/dev/shm", "sheaf-test-") // copies are synced
 	must(t, err)
 	defer func() { must(t, os.RemoveAll(dir)) }()
 	for seed := range uint64(histories) {
-		clean := &faultyFS{mistake: planted}
+		clean := &faultyFS{fault: planted}
 		calls, err := newHistory(t, dir, seed).run(clean)
 		for stop := 0; err == nil && stop < 2*calls; stop++ {
-			fsys := &faultyFS{stopAt: stop/2 + 1, isFull: stop%2 == 1, mistake: planted}
+			fsys := &faultyFS{stopAt: stop/2 + 1, isFull: stop%2 == 1, fault: planted}
 			if fsys.isFull && !clean.needSpace[fsys.stopAt] { // it equals a stop at the next such call
 				continue
 			}
@@ -323,10 +323,10 @@ func runHistories(t *testing.T, planted mistake) error {
 }
 
 // TestDeliveryStoppedAtEveryCall: no byte is lost, no name has a partial file, no database a foreign journal, and nobody gains access.
-func TestDeliveryStoppedAtEveryCall(t *testing.T) { must(t, runHistories(t, noMistake)) }
+func TestDeliveryStoppedAtEveryCall(t *testing.T) { must(t, runHistories(t, noFault)) }
 
 func TestPlantedFaultsAreFound(t *testing.T) {
-	for planted, want := range map[mistake]string{replacesBeforeKeeping: "got no file with", ignoresSeen: "got no file with",
+	for planted, want := range map[fault]string{replacesBeforeKeeping: "got no file with", ignoresSeen: "got no file with",
 		leavesJournal: "beside the database"} {
 		if err := runHistories(t, planted); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("fault %d: got %v, want %q", planted, err, want)
