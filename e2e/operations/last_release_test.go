@@ -23,6 +23,8 @@ type breakingChange struct {
 	text        string // a part of the example, which no other example of the page has
 	replacement string // what the upgrade step makes of that part
 	step        string // a phrase of the upgrade step, in the first section of the changelog
+	// failsLast is set if only the last line fails. The others have changed files, so they are not repeated.
+	failsLast bool
 }
 
 const keptStep = "All files that Sheaf moves aside now go to"
@@ -30,8 +32,10 @@ const keptStep = "All files that Sheaf moves aside now go to"
 // breakingChanges lists every example of the last release that may fail. It must fail, and work with its replacement.
 var breakingChanges = []breakingChange{
 	{page: "upgrading.md", text: "max_level = 21", replacement: "max_level = 24", step: "Remove a `max_level` below 24, or set it to 24"},
-	{page: "resume-reference.md", text: ".sheaf-replaced-originals-*/albums", replacement: ".sheaf-kept-files/*/albums", step: keptStep},
-	{page: "resume-reference.md", text: "filed/.sheaf-replaced-*", replacement: "filed/.sheaf-kept-files/*", step: keptStep},
+	{page: "resume-reference.md", text: ".sheaf-replaced-originals-*/albums", replacement: ".sheaf-kept-files/*/albums", step: keptStep,
+		failsLast: true},
+	{page: "resume-reference.md", text: "filed/.sheaf-replaced-*", replacement: "filed/.sheaf-kept-files/*", step: keptStep,
+		failsLast: true},
 }
 
 // TestManualOfLastRelease: the examples of the last release's manual work with this binary, unless the changelog has an upgrade step.
@@ -163,6 +167,9 @@ func (r *reader) applyChanges(i int) {
 			r.s.t.Fatalf("%s:%d: got no error with %q, want one, or the example removed from breakingChanges", b.page, b.line, c.text)
 		}
 		r.s.t.Logf("%s:%d needs its upgrade step: %v", b.page, b.line, err)
+		if c.failsLast {
+			b.text = b.text[strings.LastIndexByte(strings.TrimSpace(b.text), '\n')+1:]
+		}
 		r.blocks[i].text = strings.ReplaceAll(b.text, c.text, c.replacement)
 	}
 }

@@ -283,7 +283,7 @@ END
 		grep -o 'old content.*'`, want: "old content: \"a\"\n"},
 	{name: "base config", script: `mkdir c; touch c/base.ini c/big.ini; echo 'cd c; cat "base.ini" 2> /dev/null; true' > s.sh
 		echo base > c/base.ini; remote -sweep c=base,big -- sh s.sh c/{c}.ini
-		missed 'c/*' -- sh s.sh; missed 'c/*' -with c/base.ini -- sh s.sh`, want: "base\nbase\n-with c/base.ini\nnone\n"},
+		missed 'c/*' -- sh s.sh; missed 'c/*' -with c/base.ini -- sh s.sh`, want: "base\nbase\nfailed: -with c/base.ini\nnone\n"},
 	{name: "fixed PATH", script: `touch a; for c in absent 'true; absent'; do remote a -- "$c" 2>&1 | grep -c 'fixed PATH'; done
 		remote -- absent 2>&1 | grep -c 'fixed PATH'; remote -env PATH -- absent 2>&1 | grep -c 'fixed PATH'`, want: "1\n1\n1\n0\n"},
 	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]'; cat a b | xargs; }
@@ -396,7 +396,7 @@ END
 		sleep 1.1; echo new > d/3; again -resume; grep -o '. of 4 items done' ../err`, // a later change than the clocks' tolerance
 		want: "1 2 new 4\n2 of 4 items done\n"},
 	{name: "orphan and later deletions", shared: true, script: orphan + `rm d/*; mkdir -p d/{1..4}/s; touch d/{1..4}/s/{f,g}
-		glob='d/*/' orphan 'ls {}/s'; agent job stop last > ../out; sleep 1.1; rm -r d/2/s/g d/3; again -resume
+		glob='d/*/' orphan 'ls {}/s' -no-trace; agent job stop last > ../out; sleep 1.1; rm -r d/2/s/g d/3; again -resume
 		grep -o '. of 4 items done' ../err`, want: "f g f f g f g\n2 of 4 items done\n"},
 	{name: "orphan and deleted targets", shared: true, script: orphan + `orphan '[ {/} != 3 ] || echo x >> {}; cat {} > done/{/}'
 		agent job stop last > ../out; sleep 1.1; rm done/[23]; again -resume; ls done | xargs; xargs < d/3`,
@@ -425,7 +425,7 @@ END
 			s/; do cp/; do mktemp -p $s >\&2; until [ $(ls $s | wc -l) -ge 4 ]; do sleep 0.02; done; cp/' w
 		remote a b -j2 -env SIGNALS -worker -o o -- sh w 2>&1 | grep -o 'deleted . files*'`, want: "deleted 1 file\n"},
 	{name: "listed working directory", script: `mkdir d; touch d/a.csv d/b.csv
-		for c in 'list(Path(".").rglob("*.csv"))' 'list(os.walk("."))' 'os.listdir(".")' '"os.walk()"'; do
+		for c in 'list(Path(".").rglob("*"))' 'list(os.walk("."))' 'os.listdir(".")' '"os.walk()"'; do
 		echo "import os; from pathlib import Path; $c" > s.py; missed 'd/*' -- python3 s.py {}; done`,
 		want: "-with d\n-with d\nnone\nnone\n"},
 	{name: "joined paths", script: `mkdir -p conf nb; touch conf/c.json; cd nb

@@ -166,6 +166,8 @@ func (o *oracle) create() {
 	script := strings.ReplaceAll(compiler, "ROOT", o.root)
 	if !o.onCopies {
 		script += ownState
+	} else { // no item has that word, but the glob would fail a task that lists src for its notes
+		script = strings.Replace(script, "items) cat src/*.in | cksum ;;", "", 1)
 	}
 	if o.shares {
 		script += sharedFiles

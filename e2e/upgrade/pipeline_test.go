@@ -74,7 +74,7 @@ func TestPipelinesStayReusable(t *testing.T) {
 			p.shell("echo edited >out/join/all/all.txt; echo mine >out/upper/words/notes")
 			p.check(runPipeline, outcome{calls: []string{"x", "join"}, stdout: "converted a\nconverted x\njoined\n"})
 			// The release's 2.txt is replaced and its 3.txt is removed. Only the edited file is moved aside.
-			p.shell(`[ "$(cat out/*/.sheaf-kept-files/*/*/*)" = edited ] && rm -r out/join/.sheaf-kept-files`)
+			p.shell(`[ "$(cat out/*/.sheaf-kept-files/*/*/*)" = edited ]; rm -r out/join/.sheaf-kept-files`)
 			p.checkPipelineOutputs("out", map[string]string{
 				"upper/words/1.txt": "A\n",
 				"upper/words/2.txt": "X\n",

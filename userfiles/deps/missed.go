@@ -31,6 +31,8 @@ const (
 	Intended Absence = iota
 	// OfTool is for version control and environments, which programs look for wherever they run. They fail no task.
 	OfTool
+	// InOut is for the user's own files in -o, which tasks must not depend on. They fail no task either.
+	InOut
 	// OfItem is for what belongs to the item of another task. A listing needs it only if the user's code has a glob for it.
 	OfItem
 	// Unsent is for all others.
@@ -163,8 +165,8 @@ func (m *Missed) addLookups(list []Access) (needed string) {
 			continue
 		}
 		if why := m.absence(a.Path); why != Intended {
-			m.note(a.Path, why != OfTool)
-			if why != OfTool {
+			m.note(a.Path, why >= OfItem)
+			if why >= OfItem {
 				needed = cmp.Or(needed, a.Path)
 			}
 		}
@@ -203,7 +205,7 @@ func (m *Missed) addListing(l Listing, seen []Access, failed bool) *view {
 			v.unsent.add(p)
 		}
 		isOfInterest := why == Unsent && (slices.Contains(l.Extensions, path.Ext(p)) || l.Python && failed && m.isImportable(p))
-		if why >= OfItem && !l.Python || isOfInterest {
+		if why >= InOut && !l.Python || isOfInterest {
 			m.note(p, false)
 		}
 	}

@@ -20,7 +20,7 @@ type Missed struct {
 	stems map[string]bool // of the items, with their directories; nil until it is needed
 }
 
-// NewMissed returns an empty Missed for a complete tree. Paths outside the scope are never missed, nor those in out, which may be "".
+// NewMissed returns an empty Missed for a complete tree. Paths outside the scope are never missed. out is -o, or "".
 func (t *Tree) NewMissed(scope *deps.Scope, out string, command ...string) *Missed {
 	m := &Missed{tree: t}
 	if p := t.PathOf(out); out != "" && !IsAncestor(p) {
@@ -34,12 +34,14 @@ func (t *Tree) NewMissed(scope *deps.Scope, out string, command ...string) *Miss
 func (m *Missed) absence(p string) deps.Absence {
 	t := m.tree
 	switch {
-	case t.SendsToAll(p), IsAncestor(p): // a worker may have deleted it
+	case t.SendsToAll(p), IsAncestor(p), p == m.out: // a worker may have deleted the first
 		return deps.Intended
-	case t.omitted[p] && p != m.out && !t.isForbidden(p, false): // a listing may lack millions of items
+	case t.omitted[p] && !t.isForbidden(p, false): // a listing may lack millions of items
 		return deps.OfItem
-	case m.out != "" && subpath.Within(p, m.out), !m.isMissed(p):
+	case !m.isMissed(p):
 		return deps.Intended
+	case m.out != "" && subpath.Within(p, m.out):
+		return deps.InOut
 	}
 	why := deps.Unsent
 	for above := p; !IsAncestor(above); above = path.Dir(above) {
