@@ -381,7 +381,7 @@ func (t *Tree) noteRename(p string, a *Arrival) {
 	}
 }
 
-// Discard removes a file that has not got its name. Otherwise the next transfer does.
+// Discard removes the staged copy of a file that has not got its name. The other side still has the file.
 func (a *Arrival) Discard() {
 	if a.staged != "" {
 		_ = os.Remove(a.staged)
