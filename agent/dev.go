@@ -2,13 +2,11 @@ package agent
 
 import (
 	"context"
-	"os"
 	"os/exec"
 
 	"github.com/sheaf-run/agent/internal/network/gossip"
 	"github.com/sheaf-run/agent/internal/network/pki"
 	"github.com/sheaf-run/agent/internal/network/wire"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 // DevConfig is the configuration of an agent for experiments: server and client in one, on loopback, with every driver enabled,
@@ -71,11 +69,6 @@ func (a *Agent) Busy(ctx context.Context) bool { return a.clients[0].Busy(ctx) }
 
 // Flush makes the agent's first client start no more tasks, and waits until the results of those that have exited are committed.
 func (a *Agent) Flush(ctx context.Context) { a.clients[0].Flush(ctx) }
-
-// OpenOutput opens a file of an attempt's output that the agent's first client keeps.
-func (a *Agent) OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error) {
-	return a.clients[0].OpenOutput(run, partition, attempt, output, path)
-}
 
 // withApptainer adds apptainer to the default drivers of a user's own client, if it is installed.
 func withApptainer(drivers ...string) []string {

@@ -3,7 +3,9 @@ package agent
 import (
 	"context"
 	"os"
+	"time"
 
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -18,7 +20,10 @@ type clientNode interface {
 	AwaitSession(context.Context) bool
 	Busy(context.Context) bool
 	Flush(context.Context)
-	OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
+	OpenOutput(sheaf.RunID, sheaf.File, sheaf.Part) (*os.File, error)
+	NoteLink(sheaf.RunID, sheaf.File, sheaf.Part) error
+	RecordLinks(arePlaced bool, since time.Time)
+	CheckLinks(ctx context.Context, lose func(*wire.Lacking) error) (edited []string, err error)
 	RestoreCheckpoint(ctx context.Context, run sheaf.RunID, partition int, attempt uint32, digest [32]byte, dir string) error
 	GotCheckpoints() bool
 }

@@ -1,23 +1,52 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"os"
+	"time"
 
 	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// OpenOutput opens a file of an attempt's output on this client, while Run is running. The caller may move the file if nobody
-// needs this client's data afterwards.
-func (c *Client) OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error) {
+var errNotRunning = sheaf.Unavailable.New("the client is not running")
+
+// OpenOutput opens the file of an attempt's output that a part comes from, while Run is running.
+func (c *Client) OpenOutput(run sheaf.RunID, f sheaf.File, p sheaf.Part) (*os.File, error) {
 	st, err := c.storedRun(run)
 	if err != nil {
 		return nil, err
 	}
-	f, _, err := st.OpenWithSize(store.Key{Partition: partition, Attempt: attempt}, output, path)
-	return f, err
+	file, _, err := st.OpenWithSize(store.Key{Partition: p.Partition, Attempt: p.Attempt}, f.Output, cmp.Or(p.Path, f.Path))
+	return file, err
+}
+
+// NoteLink is [stored.Links.Note], while Run is running.
+func (c *Client) NoteLink(run sheaf.RunID, f sheaf.File, p sheaf.Part) error {
+	w := c.running.Load()
+	if w == nil {
+		return errNotRunning
+	}
+	return w.links.Note(run, f, p)
+}
+
+// RecordLinks is [stored.Links.Record], while Run is running.
+func (c *Client) RecordLinks(arePlaced bool, since time.Time) {
+	if w := c.running.Load(); w != nil {
+		w.links.Record(arePlaced, since)
+	}
+}
+
+// CheckLinks is [stored.Links.Check], while Run is running.
+func (c *Client) CheckLinks(ctx context.Context, lose func(*wire.Lacking) error) (edited []string, err error) {
+	w := c.running.Load()
+	if w == nil {
+		return nil, errNotRunning
+	}
+	return w.links.Check(ctx, lose)
 }
 
 // RestoreCheckpoint copies a checkpoint on this client into an empty directory, while Run is running.
@@ -39,7 +68,7 @@ func (c *Client) GotCheckpoints() bool {
 func (c *Client) storedRun(run sheaf.RunID) (*store.Run, error) {
 	w := c.running.Load()
 	if w == nil {
-		return nil, sheaf.Unavailable.New("the client is not running")
+		return nil, errNotRunning
 	}
 	return w.store.Run(run)
 }

@@ -36,6 +36,7 @@ import (
 // components are the parts of a running client.
 type components struct {
 	store        *store.Store
+	links        *stored.Links
 	cache        *cache.Cache
 	space        *diskgc.Space
 	shortages    chan int64
@@ -126,6 +127,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 	p.devices = c.deviceReader()
 	inventory := p.devices.Read(ctx)
 	files := &stored.Files{Run: p.store.Run}
+	p.links = &stored.Links{Store: p.store}
 	resultReader := &results.Reader{Node: c.id, Peer: p.peers.node, Files: files, Logger: c.cfg.Logger}
 	swarmPeer := &swarm.Peer{}
 	if c.cfg.Transient == nil { // others cannot reach a transient client

@@ -1,9 +1,11 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -70,4 +72,13 @@ func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfini
 		}
 	}
 	return warnings, remedies
+}
+
+// RecordMissing logs that a node is missing outputs. Unlike the node's own report, it returns only when no later run can reuse them.
+func (s *Server) RecordMissing(ctx context.Context, node sheaf.NodeID, missing *wire.Lacking) error {
+	t, err := s.currentTerm()
+	if err != nil {
+		return err
+	}
+	return t.Recovery.RecordMissing(ctx, node, missing)
 }

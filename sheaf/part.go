@@ -7,10 +7,13 @@ import (
 	"strings"
 )
 
+// IsWhole reports whether the merged file has the partition's file as it is.
+func (p Part) IsWhole() bool { return p.Offset == 0 && !p.Newline }
+
 // Open reads bytes of the part as they appear in the merged file, from an offset on; length 0 reads to its end. open reads the
 // partition's file in the same way.
 func (p Part) Open(offset, length int64, open func(offset, length int64) (io.ReadCloser, error)) (io.ReadCloser, error) {
-	if p.Offset == 0 && !p.Newline {
+	if p.IsWhole() {
 		return open(offset, length)
 	}
 	end, last := p.Size, p.Size // last is where the partition's file ends

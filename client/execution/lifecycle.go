@@ -113,9 +113,11 @@ func (c *Core) finish(e *Execution) {
 		return
 	}
 	e.transition(Collecting)
-	if !e.Run.Workspace && !e.Run.Uploads {
+	// Tasks that write faster than their outputs are hashed must not pile them up.
+	if r := e.Run; !r.Workspace && !r.Uploads && r.collecting < r.widest {
 		c.release(e, false)
 	}
+	e.Run.collecting++
 	c.fx.Collect = append(c.fx.Collect, e)
 }
 
@@ -133,8 +135,18 @@ func (c *Core) CollectFailed(e *Execution, kind sheaf.FailureKind, msg string) {
 	c.store(e)
 }
 
+// Repeat discards the outcome of e in place of its collection. Its partition runs again, which costs no attempt.
+func (c *Core) Repeat(e *Execution) {
+	c.expectPhase(e, Collecting)
+	e.Result.evict(e)
+	c.store(e)
+}
+
 // store has the record of e written to disk.
 func (c *Core) store(e *Execution) {
+	if e.Phase == Collecting {
+		e.Run.collecting--
+	}
 	e.transition(Storing)
 	c.storing++
 	// The servers want the checkpoint of a killed execution, and its time if its run was stopped.

@@ -74,6 +74,8 @@ type Run struct {
 
 	used           float64 // the sum of its live executions' dominant shares
 	holding        int     // its live executions that reserve more than disk
+	widest         int     // the highest holding so far
+	collecting     int     // its executions in that phase
 	running        int     // those of them that count against its width; see [Run.maxRunning]
 	width          width
 	memory         runMemory

@@ -181,6 +181,7 @@ func (c *Core) reserve(e *Execution) {
 	e.share = c.dominantShare(e.Run, e.Need)
 	e.Run.used += e.share
 	e.Run.holding++
+	e.Run.widest = max(e.Run.widest, e.Run.holding)
 	if e.Run.WorkerKey != "" {
 		c.bindWorker(e)
 		return

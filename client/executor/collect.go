@@ -40,6 +40,7 @@ type collection struct {
 	readUpload func(path string) ([]byte, error)
 
 	wanted          bool // its outputs are kept
+	hasFailed       bool // by itself, and not because it was stopped
 	exited          bool // its task cannot be writing any more
 	keepsFailed     bool // the job wants the outputs of a failure
 	inWorker        bool // its task's process is still alive
@@ -58,6 +59,7 @@ type collection struct {
 	wroteInputs bool   // it wrote files to its inputs, which are not kept
 	note        []byte // for its stderr
 	killWorker  bool   // its worker still has a file open
+	lostInput   bool   // it must run again, whatever its outcome; see [sandbox.Space.LostStoredInput]
 	unsaved     error  // why the checkpoint was not saved
 }
 
@@ -77,6 +79,7 @@ func (c *collector) collect(x *execution.Execution) {
 		files: d.job.Task.WorkingFiles(), limit: d.diskLimit(),
 		readUpload:      func(path string) ([]byte, error) { return c.spaces.ReadFile(run, path) },
 		wanted:          x.Result.KeepsOutput() && !killed,
+		hasFailed:       x.Result.Outcome == sheaf.OutcomeFailed && x.Stop == execution.StopNone,
 		exited:          !lost,
 		keepsFailed:     d.job.Failure.KeepOutput && !killed && !lost,
 		inWorker:        x.Worker != nil,
@@ -96,6 +99,11 @@ func (c *collector) collect(x *execution.Execution) {
 
 // run runs off the loop.
 func (c *collector) run(ctx context.Context, work *collection) (failure *collectError) {
+	// A failure may be ignored, and then has wanted outputs too.
+	hasResult := work.wanted || work.hasFailed || work.savesCheckpoint
+	if work.lostInput = hasResult && work.space != nil && work.space.LostStoredInput(work.hasFailed); work.lostInput {
+		work.wanted, work.keepsFailed, work.savesCheckpoint = false, false, false
+	}
 	if work.space != nil && work.exited && work.job.Task.IsShell() {
 		var err error
 		if work.isClean, err = work.space.TakeDirs(work.job, work.files); err != nil && work.wanted {
@@ -146,6 +154,10 @@ func (c *collector) finish(x *execution.Execution, work *collection, failure *co
 	}
 	if work.killWorker {
 		c.workers.slot(x).process.kill()
+	}
+	if work.lostInput {
+		c.loop.Core.Repeat(x)
+		return
 	}
 	if failure != nil {
 		c.loop.Core.CollectFailed(x, failure.kind, failure.message)

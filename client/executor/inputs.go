@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/client/merge"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/cache"
+	"github.com/sheaf-run/agent/data/intact"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
@@ -65,9 +65,6 @@ func (d *runData) ensureInputs() *inputs {
 	return in
 }
 
-// minBoundSize is the size from which mounting a file costs much less than copying it.
-const minBoundSize = 8 << 20
-
 // bindFrom returns [stage.Stager.BindFrom] for an attempt. Without root, a mount needs a user namespace, in which some programs fail. And
 // no daemon can read a mounted file. So a second attempt gets copies or links.
 func (d *runData) bindFrom(attempt uint32) int64 {
@@ -78,7 +75,7 @@ func (d *runData) bindFrom(attempt uint32) int64 {
 	if !d.driver.Binds || t.Worker != nil || t.Workspace != nil || hasNestedInputs(d.job) || wire.AttemptCount(attempt) > 1 {
 		return 0
 	}
-	return minBoundSize
+	return intact.LargeSize
 }
 
 func hasNestedInputs(job *sheaf.Job) bool {
@@ -144,24 +141,13 @@ func (in *inputs) close() {
 	in.list, in.sources, in.closed = nil, nil, true
 }
 
-// mergedDir is a directory with the merged content of one output.
-type mergedDir string
-
-// Local implements stage.Source.
-func (m mergedDir) Local(rel string) (string, bool) { return filepath.Join(string(m), rel), true }
-
-// gatherOutputs writes the merged outputs of all partitions to dir, and returns them as the inputs of a reduce.
-func gatherOutputs(ctx context.Context, m *merge.Merge, wanted []sheaf.Input, dir string) ([]stage.Input, error) {
-	if err := m.Gather(ctx, dir); err != nil {
-		return nil, fmt.Errorf("gather the outputs of the partitions: %w", err)
+// gatherOutputs writes the merged outputs of all partitions to dir, and returns them as the inputs of a reduce. The tree must be closed
+// even after an error.
+func gatherOutputs(ctx context.Context, m *merge.Merge, wanted []sheaf.Input, dir string, bindFrom int64) (*stage.Tree, error) {
+	gathered := stage.NewGathered(bindFrom)
+	if err := m.Gather(ctx, dir, gathered.Supply); err != nil {
+		tree, _ := gathered.Tree(dir, nil) // without inputs it cannot fail
+		return tree, fmt.Errorf("gather the outputs of the partitions: %w", err)
 	}
-	var list []stage.Input
-	for _, in := range wanted {
-		host := filepath.Join(dir, "outputs", in.Name)
-		if err := os.MkdirAll(host, 0o755); err != nil { // an output without files
-			return nil, err
-		}
-		list = append(list, stage.Input{Name: in.Name, Mount: in.Mount, Source: mergedDir(host)})
-	}
-	return list, nil
+	return gathered.Tree(filepath.Join(dir, "outputs"), wanted)
 }

@@ -59,8 +59,8 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 		id := sheaf.NewExecutionID(req.Run, int(partition), attempt)
 		req.Workspace = d.task.Workspace(partition, attempt, string(id), &own)
 	}
-	if len(job.Inputs) > 0 {
-		req.Gather = func(ctx context.Context, _ string) ([]stage.Input, error) {
+	if len(job.Inputs) > 0 && !d.reduce {
+		req.Open = func(ctx context.Context) ([]stage.Input, error) {
 			list, err := in.open(job, s.cfg.Sources)
 			if err != nil || !job.IsDownstream() {
 				return list, err
@@ -86,8 +86,8 @@ func (s *stager) stage(x *execution.Execution) {
 	}
 	if x.Kind == wire.Kind_KIND_REDUCE {
 		m := s.builtins.newMerge(x)
-		req.Gather = func(ctx context.Context, dir string) ([]stage.Input, error) {
-			return gatherOutputs(ctx, m, job.Inputs, dir)
+		req.Gather = func(ctx context.Context, dir string) (*stage.Tree, error) {
+			return gatherOutputs(ctx, m, job.Inputs, dir, req.BindFrom)
 		}
 	}
 	ctx, cancel := context.WithCancel(cache.WithProgress(s.loop.Context(), runState(x.Run).downloads))

@@ -47,10 +47,14 @@ func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offse
 	return m.openOnNode(ctx, f, p, offset, length)
 }
 
-func (m *Merge) openOnNode(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
+func (m *Merge) fileRequest(f *sheaf.File, p sheaf.Part, offset, length int64) *wire.ReadFileRequest {
 	run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
-	req := &wire.ReadFileRequest{Run: string(run), Partition: uint32(sourcePartition), Attempt: p.Attempt, Output: f.Output,
+	return &wire.ReadFileRequest{Run: string(run), Partition: uint32(sourcePartition), Attempt: p.Attempt, Output: f.Output,
 		Path: []byte(cmp.Or(p.Path, f.Path)), Offset: uint64(offset), Length: uint64(length)}
+}
+
+func (m *Merge) openOnNode(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
+	req := m.fileRequest(f, p, offset, length)
 	if p.Node == m.Node {
 		r, err := m.Files.Open(req)
 		if err != nil {
@@ -58,7 +62,7 @@ func (m *Merge) openOnNode(ctx context.Context, f *sheaf.File, p sheaf.Part, off
 		}
 		return r, nil
 	}
-	token, err := m.token(ctx, run, p.Partition)
+	token, err := m.token(ctx, sheaf.RunID(req.Run), p.Partition)
 	if err != nil {
 		return nil, err
 	}

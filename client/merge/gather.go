@@ -13,6 +13,8 @@ import (
 	"os"
 
 	"github.com/sheaf-run/agent/client/stored"
+	"github.com/sheaf-run/agent/data/intact"
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/merge"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -20,9 +22,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// SupplyFunc makes an empty file show a stored one, which it takes over, or reports that it cannot. name begins with that of the output.
+type SupplyFunc func(ctx context.Context, name string, f *intact.File, dst *os.File) (bool, error)
+
 // Gather writes the merged outputs of the partitions to dir/outputs/<name>, in the same form in which users
-// receive the result. It verifies every file against its digest.
-func (m *Merge) Gather(ctx context.Context, dir string) error {
+// receive the result. It verifies every file against its digest. Large files of this node's store are first offered to supply.
+func (m *Merge) Gather(ctx context.Context, dir string, supply SupplyFunc) error {
 	spool, err := tempfile.Create(m.Dir)
 	if err != nil {
 		return fmt.Errorf("spool the merged manifest: %w", err)
@@ -41,6 +46,17 @@ func (m *Merge) Gather(ctx context.Context, dir string) error {
 	}
 	_, err = result.Write(ctx, dir, result.Source{
 		Run: m.Run, Manifest: spool, SHA256: hex.EncodeToString(sum.SHA256[:]),
+		Supply: func(ctx context.Context, name string, l *output.Line, p sheaf.Part, dst *os.File) (bool, error) {
+			if p.Node != m.Node {
+				return false, nil
+			}
+			f := m.Files.OpenWhole(m.fileRequest(&l.File, p, 0, 0), p)
+			if f == nil {
+				return false, nil
+			}
+			f.Mode, f.Modified = result.WantedMode(l), l.Modified
+			return supply(ctx, name, f, dst)
+		},
 		OnCorrupt: func(ctx context.Context, f sheaf.File, p sheaf.Part) error {
 			m.verify(ctx, &f, p)
 			return stored.ErrDamaged

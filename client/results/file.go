@@ -18,6 +18,7 @@ import (
 	"crypto/sha256"
 
 	"github.com/sheaf-run/agent/client/stored"
+	"github.com/sheaf-run/agent/data/intact"
 	"github.com/sheaf-run/agent/internal/network/datatoken"
 	"github.com/sheaf-run/agent/internal/network/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -160,6 +161,26 @@ func (x *result) open(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, 
 	return x.openPart(ctx, fileRange{file: f, part: p, offset: offset, length: length, verifies: true})
 }
 
+// openStored opens a part without reading it, or returns nil; see [stored.Files.OpenWhole].
+func (x *result) openStored(ctx context.Context, f *sheaf.File, p sheaf.Part) *intact.File {
+	if !p.IsWhole() {
+		return nil
+	}
+	loc, err := x.locate(ctx, p.Partition, false)
+	if err != nil || loc.share != "" || loc.node != x.reader.Node || loc.attempt != p.Attempt {
+		return nil
+	}
+	whole := x.reader.Files.OpenWhole(loc.request(fileRange{file: f, part: p}), p)
+	if whole != nil {
+		report := whole.OnCorrupt
+		whole.OnCorrupt = func() error {
+			defer x.pages.clear()
+			return report()
+		}
+	}
+	return whole
+}
+
 // openBlock is like open for a reader that verifies all blocks together.
 func (x *result) openBlock(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
 	return x.openPart(ctx, fileRange{file: f, part: p, offset: offset, length: length})
@@ -230,7 +251,7 @@ func (x *result) openFile(ctx context.Context, want fileRange) (io.ReadCloser, e
 }
 
 func (x *result) read(ctx context.Context, loc location, want fileRange) (io.ReadCloser, error) {
-	f, p, name := want.file, want.part, cmp.Or(want.part.Path, want.file.Path)
+	p, name := want.part, cmp.Or(want.part.Path, want.file.Path)
 	if loc.share != "" {
 		return asReader(x.readFromHome(ctx, loc, &wire.HomeInput{Whole: want.whole,
 			File: &wire.ReadFileRequest{Partition: uint32(p.Partition), Attempt: p.Attempt, Path: []byte(name),
@@ -240,8 +261,7 @@ func (x *result) read(ctx context.Context, loc location, want fileRange) (io.Rea
 		return nil, sheaf.Unavailable.Errorf("partition %d of run %s was made again, and its result has changed", p.Partition, x.run).
 			WithHint("submit the job again: it reads the newest result")
 	}
-	req := &wire.ReadFileRequest{Run: string(loc.run), Partition: uint32(loc.partition), Attempt: loc.attempt,
-		Output: f.Output, Path: []byte(name), Offset: uint64(want.offset), Length: uint64(want.length), Verify: want.verifies}
+	req := loc.request(want)
 	if loc.node == x.reader.Node && want.verifies {
 		return asReader(x.reader.Files.Open(req))
 	}
@@ -251,6 +271,11 @@ func (x *result) read(ctx context.Context, loc location, want fileRange) (io.Rea
 	return asReader(x.openStream(ctx, loc, func(ctx context.Context, peer wire.NodesClient) (pieceStream, error) {
 		return peer.ReadFile(ctx, req)
 	}))
+}
+
+func (loc location) request(want fileRange) *wire.ReadFileRequest {
+	return &wire.ReadFileRequest{Run: string(loc.run), Partition: uint32(loc.partition), Attempt: loc.attempt, Output: want.file.Output,
+		Path: []byte(cmp.Or(want.part.Path, want.file.Path)), Offset: uint64(want.offset), Length: uint64(want.length), Verify: want.verifies}
 }
 
 type pieceStream = grpc.ServerStreamingClient[wire.FilePiece]

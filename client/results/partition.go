@@ -31,9 +31,10 @@ func (r *Reader) OpenAttempt(rawURL string, partition int, attempt uint32, diges
 }
 
 func (x *result) partitionSource(partition int) source.Source {
-	return merged.New(merged.Config{Output: x.output, Open: x.open, Corrupt: x.corrupt, Lines: func(ctx context.Context) ([]byte, error) {
+	lines := func(ctx context.Context) ([]byte, error) {
 		return withRetry(ctx, func(refresh bool) ([]byte, error) { return x.partitionLines(ctx, partition, refresh) })
-	}})
+	}
+	return merged.New(merged.Config{Output: x.output, Open: x.open, OpenStored: x.openStored, Corrupt: x.corrupt, Lines: lines})
 }
 
 // partitionLines returns the manifest that a merge of this partition alone would make.

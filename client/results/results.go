@@ -59,7 +59,7 @@ func (r *Reader) Open(rawURL string) (source.Source, error) {
 	}
 	x := &result{reader: r, run: sheaf.RunID(run), output: name}
 	return merged.New(merged.Config{Output: name, Manifest: x.manifest, Open: x.open, Corrupt: x.corrupt,
-		FetchShared: x.sharedFetcher(x.openBlock)}), nil
+		OpenStored: x.openStored, FetchShared: x.sharedFetcher(x.openBlock)}), nil
 }
 
 // result is the result of one run.

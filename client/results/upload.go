@@ -13,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/data/cache"
+	"github.com/sheaf-run/agent/data/intact"
 	"github.com/sheaf-run/agent/data/pack"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/merged"
@@ -36,6 +37,9 @@ func (r *Reader) OpenUpload(rawURL string) (source.Source, error) {
 	files := merged.New(merged.Config{
 		Output: pack.OutputName, Manifest: u.manifest, Open: u.open, Corrupt: u.corrupt, LinkTargets: true,
 		FetchShared: u.sharedFetcher(u.open), Locate: u.holder,
+		OpenStored: func(ctx context.Context, _ *sheaf.File, p sheaf.Part) *intact.File {
+			return u.openStored(ctx, packFile, p)
+		},
 	})
 	return &cache.Source{Source: files, URL: rawURL, Scope: sheaf.UploadURL(namespace, ""), ByContent: true, Cache: r.Cache}, nil
 }

@@ -51,7 +51,7 @@ func (t *sharedTree) home() string { return cmp.Or(t.copiesDir, t.dir) }
 
 // isStale reports whether a task or somebody else has changed the files.
 func (t *sharedTree) isStale() bool {
-	return t.workspaces.spoiled.Load() || t.check() != nil
+	return t.workspaces.spoiled.Load() || t.check() != nil || t.tree.LostStoredFile(true)
 }
 
 func (t *sharedTree) check() error { return cmp.Or(t.watch.Check(), t.tree.VerifyBound()) }

@@ -118,8 +118,10 @@ type Request struct {
 	// Owner, if set, gets the same workspace each time, and nobody else gets it until [Root.ReleaseOwner].
 	Owner string
 	User  uint32 // of the task; 0 if it is the client's, or the driver chooses it
-	// Gather, if set, creates the inputs in a directory of the space.
-	Gather func(ctx context.Context, dir string) ([]stage.Input, error)
+	// Open, if set, returns the Inputs.
+	Open func(ctx context.Context) ([]stage.Input, error)
+	// Gather, if set, writes the inputs of a reduce to a directory of the space. It may return a tree together with an error.
+	Gather func(ctx context.Context, dir string) (*stage.Tree, error)
 
 	allInputs []stage.Input // with the broadcast inputs
 }
@@ -203,8 +205,8 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) (err error) {
 			return fmt.Errorf("create the working directory: %w", err)
 		}
 	}
-	if q.Gather != nil {
-		if q.Inputs, err = q.Gather(ctx, filepath.Join(s.dir, gatheredDir)); err != nil {
+	if q.Open != nil {
+		if q.Inputs, err = q.Open(ctx); err != nil {
 			return err
 		}
 	}
@@ -249,23 +251,13 @@ func (s *Space) mountInputs(mounts []stage.Mount) {
 
 // addInputs stages the inputs of the partition, or mounts them in place if it reads all of them and their source allows that.
 func (s *Space) addInputs(ctx context.Context, q Request) (err error) {
-	if len(q.Inputs) == 0 {
+	if len(q.Inputs) == 0 && q.Gather == nil {
 		return nil
 	}
-	var tree *stage.Tree
-	if q.Whole {
-		tree, err = q.Stager.Whole(ctx, q.Inputs)
-	}
-	if !q.Whole || sheaf.ClassOf(err) == sheaf.Unsupported {
-		stager := *q.Stager
-		stager.BindFrom = q.BindFrom
-		stager.NoHardLinks = s.copiesDir != "" // stamps expect links only on the disk of the root
-		tree, err = stager.Stage(ctx, cmp.Or(s.copiesDir, s.dir), q.Shard, q.Inputs)
-	}
-	if err != nil {
+	if s.tree, err = s.stageInputs(ctx, q); err != nil {
 		return err
 	}
-	s.tree = tree
+	tree := s.tree
 	s.mountInputs(tree.Mounts)
 	if in := tree.Stdin; in != nil {
 		s.Stdin = &driverpb.Stdin{Path: []byte(in.Host), Header: in.Header, Offset: in.Offset, Length: in.Length}
@@ -274,6 +266,21 @@ func (s *Space) addInputs(ctx context.Context, q Request) (err error) {
 		s.copies = inputState(tree.Mounts)
 	}
 	return nil
+}
+
+func (s *Space) stageInputs(ctx context.Context, q Request) (*stage.Tree, error) {
+	if q.Gather != nil {
+		return q.Gather(ctx, filepath.Join(s.dir, gatheredDir))
+	}
+	if q.Whole {
+		if tree, err := q.Stager.Whole(ctx, q.Inputs); sheaf.ClassOf(err) != sheaf.Unsupported {
+			return tree, err
+		}
+	}
+	stager := *q.Stager
+	stager.BindFrom = q.BindFrom
+	stager.NoHardLinks = s.copiesDir != "" // stamps expect links only on the disk of the root
+	return stager.Stage(ctx, cmp.Or(s.copiesDir, s.dir), q.Shard, q.Inputs)
 }
 
 // addOutputs creates the output directories in the store.
@@ -359,6 +366,11 @@ func (s *Space) Verify() error {
 		return nil
 	}
 	return s.tree.Verify()
+}
+
+// LostStoredInput reports whether the outcome of the task says nothing; see [stage.Tree.LostStoredFile].
+func (s *Space) LostStoredInput(hasFailed bool) bool {
+	return s.tree.LostStoredFile(hasFailed) || s.shared != nil && s.shared.tree.LostStoredFile(hasFailed)
 }
 
 // remove removes everything except the output directories, which belong to the store.

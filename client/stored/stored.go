@@ -82,6 +82,8 @@ type File struct {
 	io.Closer
 	Size   int64  // of the whole file
 	SHA256 string // likewise, as it was committed; "" if it was not looked up
+
+	reader *reader
 }
 
 // Open opens a range of a file. One that reaches from about its start to its end is verified, and the last read fails if it is corrupt.
@@ -111,7 +113,7 @@ func (s *Files) open(req *wire.ReadFileRequest, verifies bool) (*File, error) {
 		return nil, err
 	}
 	r := &reader{files: s, id: id, content: content, remaining: size}
-	f := &File{Reader: r, Closer: content, Size: size}
+	f := &File{Reader: r, Closer: content, Size: size, reader: r}
 	if verifies || req.GetVerify() || req.GetDescribe() {
 		if r.listed = s.manifests.find(id.run, st, id.key, id.output, id.path); r.listed != nil {
 			f.SHA256 = r.listed.SHA256

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -21,6 +22,23 @@ const (
 
 // errLostOutputs asks for another submission.
 var errLostOutputs = errors.New("outputs are lost")
+
+// dropEditedOutputs keeps the jobs from reusing a large output that the user has edited in -o, which has no other copy.
+func (s *session) dropEditedOutputs(ctx context.Context) error {
+	if !s.On.Local || !s.keepsRuns() {
+		return nil
+	}
+	edited, err := s.conn.Agent().Outputs.DropEdited(ctx)
+	switch len(edited) {
+	case 0:
+	case 1:
+		s.UI.Notef("%s was edited in place, and the state has no other copy: its partition runs again", phrase.Escape(edited[0]))
+	default:
+		s.UI.Notef("%s and %s were edited in place, and the state has no other copy: their partitions run again",
+			phrase.Escape(edited[0]), phrase.Count(len(edited)-1, "other output"))
+	}
+	return err
+}
 
 // mayRemake reports whether another submission would repeat only what is lost, and what has failed because of that.
 func (s *session) mayRemake(runs []sheaf.RunSummary) bool {

@@ -106,6 +106,9 @@ func (r *Runner) Run(ctx context.Context, t target.Target, all []*sheaf.Job) err
 	}
 	return t.Connect(ctx, work, func(conn target.Connection) error {
 		s.attach(conn)
+		if err := s.dropEditedOutputs(ctx); err != nil {
+			return err
+		}
 		keeper := upload.NewKeeper(ctx, r.UI, conn.Client())
 		defer keeper.Close()
 		keeper.Expect(jobs, upload.Screen{ProjectDir: r.Builder.Dir(), ResultDirs: resultDirs, SecretFiles: r.Builder.SecretFiles})

@@ -162,7 +162,7 @@ func (s *session) watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 func (s *session) downloader() *download.Downloader {
 	d := &download.Downloader{UI: s.UI, Conn: s.Conn, Client: s.conn.Client()}
 	if s.On.Local {
-		d.OpenLocal, d.KeepsLocal = s.conn.Agent().OpenOutput, s.keepsRuns() || !s.pipeline.IsSingle
+		d.Local, d.KeepsLocal = s.conn.Agent().Outputs, s.keepsRuns() || !s.pipeline.IsSingle
 	}
 	return d
 }

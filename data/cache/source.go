@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/sheaf-run/agent/data/intact"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -85,6 +86,26 @@ func (s *Source) Fetch(ctx context.Context, rel, identity string) (host string, 
 	defer func() { _ = f.Close() }() // only read
 	e := f.Entry()
 	return s.get(ctx, rel, &e, f, f.Check)
+}
+
+// storer is a source that has some of its files in this node's store.
+type storer interface {
+	OpenStored(ctx context.Context, rel, identity string) *intact.File
+}
+
+// OpenStored opens a file that needs no copy in the cache, with the attributes that one would have. It returns nil for any other. A small
+// file that all partitions read is cached too, so that they can link it.
+func (s *Source) OpenStored(ctx context.Context, rel, identity string) *intact.File {
+	from, ok := s.Source.(storer)
+	if !ok {
+		return nil
+	}
+	f := from.OpenStored(ctx, rel, identity)
+	if f != nil && s.Retain && f.Size < intact.LargeSize {
+		_ = f.Close() // only read
+		return nil
+	}
+	return f
 }
 
 // FetchAll fetches each file of the source, for later calls of Fetch.

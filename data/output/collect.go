@@ -4,22 +4,20 @@ package output
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -36,8 +34,9 @@ const (
 	// them takes about a minute, and they are sent like other bytes.
 	MaxHoles = 64 << 30
 
-	readBuffer = 128 << 10 // bytes per read; with more, sha256 dominates the cost
-	nameBatch  = 1024      // directory entries per read
+	nameBatch = 1024 // directory entries per read
+	// minConcurrentSize is the size from which a file is hashed while the walk continues.
+	minConcurrentSize = 256 << 10
 	// maxEmptyDirs is how many empty directories are listed. It leaves room for those of the job's own files.
 	maxEmptyDirs = 100
 )
@@ -69,19 +68,26 @@ func Collect(ctx context.Context, dirs []Dir, limits Limits) (Manifest, error) {
 	if limits.Files == 0 {
 		limits.Files = MaxFiles
 	}
-	buf := buffers.Get().(*[readBuffer]byte)
-	defer buffers.Put(buf)
-	h := collector{ctx: ctx, limits: limits, hash: sha256.New(), buf: buf[:]}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	h := collector{ctx: ctx, limits: limits}
+	h.hashing.SetLimit(runtime.GOMAXPROCS(0))
 	for _, d := range dirs {
 		if err := h.collectDir(d); err != nil {
+			cancel()
+			_ = h.hashing.Wait() // they only report the cancellation
 			return Manifest{}, fmt.Errorf("collect output %q: %w", d.Name, err)
 		}
+	}
+	if err := h.hashing.Wait(); err != nil {
+		return Manifest{}, err
+	}
+	for index, f := range h.hashed {
+		h.manifest.Files[index] = *f
 	}
 	slices.SortFunc(h.manifest.Files, Compare)
 	return h.manifest, nil
 }
-
-var buffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
 
 type collector struct {
 	ctx      context.Context
@@ -91,10 +97,9 @@ type collector struct {
 	dir      Dir
 	dirFD    int      // open descriptor of dir
 	root     *os.Root // of dir, for resolving links; nil before the first
-	hash     hash.Hash
-	buf      []byte
-	head     []byte // first bytes of the last file read
-	tail     []byte // last bytes of that file
+
+	hashing errgroup.Group
+	hashed  map[int]*sheaf.File // what it completes, by the index in the manifest
 }
 
 func (h *collector) collectDir(d Dir) error {
@@ -191,37 +196,44 @@ func (h *collector) addFile(dirfd int, p, name string) error {
 	if err != nil {
 		return taskFault(sheaf.Invalid, fmt.Sprintf("file %q cannot be opened", Clip(p)), err)
 	}
-	defer func() { _ = unix.Close(fd) }()
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return fmt.Errorf("stat %q: %w", Clip(p), err)
-	}
-	if st.Mode&unix.S_IFMT != unix.S_IFREG {
-		return sheaf.Invalid.Errorf("%q changed its kind while it was collected", Clip(p))
-	}
-	if err := h.reserve(p, st.Size, allocatedSize(fd, &st)); err != nil {
+	f, err := h.describe(fd, p)
+	if err != nil {
+		_ = unix.Close(fd)
 		return err
 	}
-	sum, n, err := h.digest(fd, st.Size)
-	if err != nil {
-		return fmt.Errorf("read %q: %w", Clip(p), err)
-	}
-	if n != st.Size {
-		return sheaf.Invalid.Errorf("%q was written to while it was collected", Clip(p)).
-			WithHint("let the task wait for all processes that it starts")
-	}
-	f := sheaf.File{Output: h.dir.Name, Path: p, Size: n, SHA256: sum, Mode: st.Mode & 0o777, Modified: modTime(&st)}
-	if lines := h.dir.headerLines(p); lines > 0 && n > 0 {
-		f.Header = Header(h.head, n, lines, p)
-		f.NoNewline = LacksNewline(f.Header, h.tail)
-		if h.dir.HasTables {
-			omitRow(&f)
+	dir := h.dir
+	if f.Size < minConcurrentSize || h.limits.Lenient { // the latter omits a file after an error
+		if err := digestFile(h.ctx, fd, dir, f); err != nil {
+			return err
 		}
-	} else if n > 0 {
-		f.Header = parquetHeader(h.head)
+	} else {
+		if h.hashed == nil {
+			h.hashed = map[int]*sheaf.File{}
+		}
+		h.hashed[len(h.manifest.Files)] = new(*f)
+		pending := h.hashed[len(h.manifest.Files)]
+		h.hashing.Go(func() error {
+			if err := digestFile(h.ctx, fd, dir, pending); err != nil {
+				return fmt.Errorf("collect output %q: %w", dir.Name, err)
+			}
+			return nil
+		})
 	}
-	h.manifest.Files = append(h.manifest.Files, f)
+	h.manifest.Files = append(h.manifest.Files, *f)
 	return nil
+}
+
+// describe returns the entry of an open file without what its content decides, and counts it against the limits.
+func (h *collector) describe(fd int, p string) (*sheaf.File, error) {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return nil, fmt.Errorf("stat %q: %w", Clip(p), err)
+	}
+	if st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return nil, sheaf.Invalid.Errorf("%q changed its kind while it was collected", Clip(p))
+	}
+	f := &sheaf.File{Output: h.dir.Name, Path: p, Size: st.Size, Mode: st.Mode & 0o777, Modified: modTime(&st)}
+	return f, h.reserve(p, st.Size, allocatedSize(fd, &st))
 }
 
 // allocatedSize returns the bytes that a file takes on the disk. A file without holes counts with its size: file
@@ -244,47 +256,6 @@ func modTime(st *unix.Stat_t) time.Time {
 		return time.Time{}
 	}
 	return t
-}
-
-// emptySum is the digest of an empty file.
-var emptySum = hex.EncodeToString(sha256.New().Sum(nil))
-
-// digest hashes the file and returns the number of bytes read. It stops at the first read that exceeds size.
-func (h *collector) digest(fd int, size int64) (string, int64, error) {
-	if size == 0 {
-		return emptySum, 0, nil
-	}
-	h.hash.Reset()
-	h.head, h.tail = h.head[:0], h.tail[:0]
-	var n int64
-	for n <= size {
-		if err := h.ctx.Err(); err != nil {
-			return "", n, err
-		}
-		k, err := unix.Read(fd, h.buf)
-		if errors.Is(err, unix.EINTR) {
-			continue
-		}
-		if err != nil {
-			return "", n, err
-		}
-		if k == 0 {
-			break
-		}
-		h.hash.Write(h.buf[:k])
-		if h.dir.Header > 0 || h.dir.HasTables {
-			h.head = append(h.head, h.buf[:min(k, MaxHeader-len(h.head))]...)
-			h.tail = append(h.tail[:copy(h.tail, h.tail[max(len(h.tail)-TailSize, 0):])], h.buf[max(k-TailSize, 0):k]...)
-		} else if n == 0 {
-			h.head = append(h.head, h.buf[:min(k, parquetPrefix)]...)
-		}
-		n += int64(k)
-		if n == size && k < len(h.buf) {
-			break
-		}
-	}
-	var sum [sha256.Size]byte
-	return hex.EncodeToString(h.hash.Sum(sum[:0])), n, nil
 }
 
 func (h *collector) addLink(dirfd int, p, name string) error {

@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"strconv"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -16,8 +17,13 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxBound limits the mounts of one tree, since each makes a namespace more costly.
-const maxBound = 256
+// maxBound limits the mounts of one tree. Each needs a descriptor, and space among the arguments of a process.
+var maxBound = sync.OnceValue(func() int64 {
+	const lowest, highest, treesPerProcess = 256, 2048, 64
+	var files unix.Rlimit
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // then the lowest limit holds
+	return int64(min(max(files.Cur/treesPerProcess, lowest), highest))
+})
 
 // A tree with [Stager.SparesChangeTimes] copies at most so much instead of linking it.
 const maxSparedBytes, maxSparedFiles = 32 << 20, 256
@@ -38,7 +44,7 @@ type boundFile struct {
 }
 
 func (l *layout) wouldBind(size int64) bool {
-	return l.bindFrom > 0 && size >= l.bindFrom && len(l.tree.bound) < maxBound
+	return l.bindFrom > 0 && size >= l.bindFrom && l.mounts.Load() > 0
 }
 
 // avoidsLink reports whether a file of a local input is mounted or copied, although it could be linked.
@@ -96,12 +102,18 @@ func (l *layout) bind(input *inputDir, fd int, st *unix.Stat_t, empty *os.File, 
 	if err != nil {
 		return false
 	}
-	// A process outside the task sees this file. It must not take it for the input, and has to open it to find out.
-	_, _ = empty.Truncate(stat.size), empty.Chmod(fs.FileMode(st.Mode&0o111))
+	l.mounts.take()
+	makePlaceholder(empty, stat.size, fs.FileMode(st.Mode))
 	b.file = os.NewFile(uintptr(fd), treePath)
 	l.tree.bound = append(l.tree.bound, b)
 	input.bound = append(input.bound, BoundFile{Host: host, Name: path.Join(input.currentDir, dstName)})
 	return true
+}
+
+// makePlaceholder prepares the file under a mount. A process outside the task must not take it for the input, and has to open it to find
+// out.
+func makePlaceholder(empty *os.File, size int64, mode fs.FileMode) {
+	_, _ = empty.Truncate(size), empty.Chmod(mode&0o111)
 }
 
 // VerifyBound is the part of [Tree.Verify] for the files that the driver mounts. It may be called concurrently.
@@ -133,5 +145,8 @@ func (t *Tree) Close() {
 	}
 	for _, b := range t.bound {
 		_ = b.file.Close() // only read
+	}
+	for _, f := range t.stored {
+		_ = f.Close() // likewise
 	}
 }

@@ -2,6 +2,7 @@ package stage
 
 import (
 	"context"
+	"errors"
 
 	"golang.org/x/sync/errgroup"
 
@@ -25,6 +26,9 @@ func FetchAhead(ctx context.Context, sh sheaf.Shard, inputs []Input) error {
 		}
 		if fetcher, ok := inputs[locs[0].Input].Source.(Fetcher); ok {
 			g.Go(func() error {
+				if f := openStored(ctx, fetcher, locs[0].Rel, a.Identity); f != nil {
+					return f.Close()
+				}
 				_, release, err := fetcher.Fetch(ctx, locs[0].Rel, a.Identity)
 				if err == nil {
 					release()
@@ -40,6 +44,8 @@ func FetchAhead(ctx context.Context, sh sheaf.Shard, inputs []Input) error {
 type fetchedFile struct {
 	host    string
 	release func()
+	isOwn   bool        // it was made for this tree, from a stored file
+	mounted *storedFile // if set, host is only its placeholder
 }
 
 // fetcher returns the input's source if its files are remote, else nil.
@@ -85,19 +91,24 @@ func (l *layout) fetch(all []fetchRequest) error {
 	g, ctx := errgroup.WithContext(l.ctx)
 	g.SetLimit(fetchConcurrency)
 	for i, req := range all {
-		g.Go(func() error {
-			host, release, err := req.input.fetcher().Fetch(ctx, req.rel, req.identity)
+		g.Go(func() (err error) {
+			got[i], err = l.fetchStored(ctx, req)
+			if errors.Is(err, errNeedsCache) {
+				got[i].host, got[i].release, err = req.input.fetcher().Fetch(ctx, req.rel, req.identity)
+			}
 			if err != nil {
+				got[i] = fetchedFile{}
 				return fetchError(req.path, req.identity, err)
 			}
-			got[i] = fetchedFile{host, release}
 			return nil
 		})
 	}
 	err := g.Wait()
 	for i, req := range all {
-		if got[i].release != nil {
-			l.fetched[req.path] = got[i]
+		if earlier, isRepeated := l.fetched[req.path]; got[i].release != nil {
+			if l.fetched[req.path] = got[i]; isRepeated {
+				earlier.release()
+			}
 		}
 	}
 	return err
@@ -113,6 +124,10 @@ func (l *layout) stageFetched(input *inputDir, rel, path, identity string) (file
 		f = l.fetched[path]
 	}
 	delete(l.fetched, path)
+	if f.isOwn {
+		_, name := splitPath(rel)
+		return l.placeStored(input, f, name, path)
+	}
 	defer f.release()
 	return l.stageHostFile(input, f.host, rel, path, "")
 }

@@ -2,7 +2,7 @@
 // be mounted read-only at the input's mount.
 //
 // Files are hard links if links are allowed and both sides are on the same file system, otherwise reflinks, otherwise
-// copies. Large files may be mounted instead; see [Stager.BindFrom].
+// copies. Large files may be mounted instead; see [Stager.BindFrom]. For files of this node's store, see stored.go.
 // A symlink to a file in the source becomes that file. A link to a directory stays a link if its target is
 // within the same atom, and is left out otherwise. A link out of the source, and any entry that is neither a file nor a directory,
 // is an error that names it. If links are allowed, an input that a shard takes as a whole is mounted from its
@@ -25,6 +25,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -145,6 +146,7 @@ type Tree struct {
 	dir    string
 	linked []linkedFile
 	bound  []boundFile
+	stored []*storedFile
 	whole  []wholeAtom
 }
 
@@ -160,7 +162,7 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 	}
 	l := &layout{ctx: ctx, links: s.Links, hardLinks: s.Links && !s.NoHardLinks, unprivileged: s.Unprivileged, stdin: s.Stdin,
 		tree: &Tree{dir: dir}, inputs: make([]*inputDir, len(inputs)), hostDirFD: noDir, fetched: map[string]fetchedFile{}}
-	l.bindFrom, l.sparesChangeTimes = s.BindFrom, s.SparesChangeTimes
+	l.bindFrom, l.mounts, l.sparesChangeTimes = s.BindFrom, newMountBudget(s.BindFrom), s.SparesChangeTimes
 	err := l.stage(shard, inputs)
 	if err == nil && s.ShardFile != nil {
 		err = s.writeShard(l.tree, shard)
@@ -244,7 +246,9 @@ type layout struct {
 	hostDir      string // the directory of this host that hostDirFD is open for
 	hostDirFD    int
 	fetched      map[string]fetchedFile // fetched files that are not staged yet, by path in the tree
+	storedFiles  atomic.Int64           // counts their temporary names
 
+	mounts                *mountBudget
 	bindFrom, sparedBytes int64
 	sparedFiles           int
 	sparesChangeTimes     bool

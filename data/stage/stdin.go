@@ -17,7 +17,7 @@ type Stdin struct {
 	Host                   string
 	Header, Offset, Length int64
 
-	path, identity string // of the original file; empty if Host is a copy
+	path, identity string // of the original file; empty if Host is a copy, or stored
 }
 
 // stageStdin provides a piece or a whole file as standard input. It copies what is remote or compressed, and what is read for a user:
@@ -37,6 +37,11 @@ func (l *layout) stageStdin(input *inputDir, rel string, a *sheaf.Atom) (err err
 			path: input.treePath(rel), identity: piece.Identity}
 		return l.tree.Stdin.verify()
 	}
+	if piece.Compression == "" {
+		if l.tree.Stdin, err = l.storedStdin(input, rel, &piece); l.tree.Stdin != nil || err != nil {
+			return err
+		}
+	}
 	f, err := l.openPart(input, rel, piece.Identity)
 	if err != nil {
 		return err
@@ -52,6 +57,24 @@ func (l *layout) stageStdin(input *inputDir, rel string, a *sheaf.Atom) (err err
 	l.tree.Bytes += piece.Size()
 	l.tree.Stdin = &Stdin{Host: dst.Name(), Length: piece.Size()}
 	return nil
+}
+
+// storedStdin returns nil unless the driver can read a piece straight from a large file of the store.
+func (l *layout) storedStdin(input *inputDir, rel string, piece *sheaf.Piece) (*Stdin, error) {
+	f := openStored(l.ctx, input.in.Source, rel, piece.Identity)
+	if f == nil {
+		return nil, nil //nolint:nilnil // it has to be copied
+	}
+	var err error
+	if l.wouldBind(f.Size) {
+		if err = f.Verify(l.ctx); err == nil {
+			if held := holdStored(l.ctx, f); held != nil {
+				l.tree.stored = append(l.tree.stored, held)
+				return &Stdin{Host: held.host, Header: piece.Header, Offset: piece.Offset, Length: piece.Length}, nil
+			}
+		}
+	}
+	return nil, errors.Join(err, f.Close())
 }
 
 // verify checks that the original file is still that of the split. s may be nil.

@@ -83,7 +83,7 @@ func (d *Downloader) WriteFailed(ctx context.Context, run, dir string, partition
 		},
 	}
 	d.useLocalFiles(&src)
-	sum, err := result.Write(ctx, dir, src)
+	sum, err := d.writeDir(ctx, dir, src)
 	d.reportExisting(dir, sum)
 	if err != nil {
 		return sum, fmt.Errorf("write the outputs of failed attempts to %s: %w", dir, err)

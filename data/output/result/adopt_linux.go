@@ -12,11 +12,11 @@ import (
 const maxAttributes = 1 << 10
 
 // sameOwnership reports whether f is indistinguishable from model, a file that this process created in the result: it has no
-// other hard link, and the same owner and extended attributes. Those include ACLs, security labels and capabilities.
+// other hard link, and the same file system, owner and extended attributes. Those include ACLs, security labels and capabilities.
 func sameOwnership(f, model *os.File, info, modelInfo os.FileInfo) bool {
 	a, ok := info.Sys().(*syscall.Stat_t)
 	b, ok2 := modelInfo.Sys().(*syscall.Stat_t)
-	if !ok || !ok2 || a.Nlink != 1 || a.Uid != b.Uid || a.Gid != b.Gid {
+	if !ok || !ok2 || a.Nlink != 1 || a.Dev != b.Dev || a.Uid != b.Uid || a.Gid != b.Gid {
 		return false
 	}
 	names, ok := attributeNames(f)
@@ -45,9 +45,4 @@ func attributeNames(f *os.File) ([]byte, bool) {
 		return nil, true
 	}
 	return names[:max(n, 0)], err == nil
-}
-
-func hasHoles(info os.FileInfo) bool {
-	st, ok := info.Sys().(*syscall.Stat_t)
-	return !ok || st.Blocks*512 < info.Size()
 }

@@ -38,8 +38,14 @@ func TestFilesAreMoved(t *testing.T) {
 				t.Fatal(err)
 			}
 		}},
-		{name: "changed since", copied: true, prepare: func(_ *testing.T, _, _ string, f *sheaf.File) {
+		{name: "touched since", prepare: func(_ *testing.T, _, _ string, f *sheaf.File) {
 			f.Modified = changed.Add(time.Nanosecond)
+		}},
+		{name: "edited within its size and time", copied: true, prepare: func(t *testing.T, stored, _ string, _ *sheaf.File) {
+			put(t, stored, "bad")
+			if err := os.Chtimes(stored, changed, changed); err != nil {
+				t.Fatal(err)
+			}
 		}},
 		{name: "with attributes", copied: true, prepare: func(t *testing.T, stored, _ string, _ *sheaf.File) {
 			err := syscall.Setxattr(stored, "user.x", []byte("1"), 0)

@@ -9,5 +9,3 @@ import (
 // Only Linux runs tasks, so elsewhere no output is on this machine.
 
 func sameOwnership(_, _ *os.File, _, _ os.FileInfo) bool { return false }
-
-func hasHoles(os.FileInfo) bool { return true }

@@ -11,6 +11,7 @@
 //	runs/<run>/out/<partition>.<attempt>/<output>/…  output files
 //	runs/<run>/failed/…               outputs of failed attempts, if the job keeps them
 //	runs/<run>/traces                 the files that traced attempts have used, append-only
+//	runs/<run>/linked.jsonl           the files that a local run has linked into its result
 //	runs/<run>/left                   exists if tasks left files that are not kept
 //	runs/<run>/merged/<attempt>       merged manifests created here
 //	unsettled                         after a clean shutdown: the runs that the next process must check

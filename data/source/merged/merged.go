@@ -19,6 +19,7 @@ import (
 
 	"math"
 
+	"github.com/sheaf-run/agent/data/intact"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -49,6 +50,9 @@ type Config struct {
 
 	Open        OpenFunc
 	FetchShared FetchSharedFunc // may be nil
+
+	// OpenStored, if set, opens a part that is a whole file of this node's store, and otherwise returns nil.
+	OpenStored func(ctx context.Context, f *sheaf.File, p sheaf.Part) *intact.File
 
 	// Locate, if set, returns the node that stores a part. Otherwise the manifest names it.
 	Locate func(ctx context.Context, p sheaf.Part) (sheaf.NodeID, error)

@@ -8,7 +8,9 @@ import (
 	"hash"
 	"io"
 	"os"
+	"time"
 
+	"github.com/sheaf-run/agent/data/intact"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -23,6 +25,26 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 		return nil, err
 	}
 	return &file{ctx: ctx, open: s.cfg.Open, fetchShared: s.cfg.FetchShared, corrupt: s.cfg.Corrupt, meta: meta, entry: e}, nil
+}
+
+// OpenStored opens a file that this node stores as a whole, with the mode and the time of its entry. It returns nil for any other, and
+// after an error, which Open then reports.
+func (s *Source) OpenStored(ctx context.Context, rel, identity string) *intact.File {
+	meta, e, err := s.lookup(ctx, rel)
+	if err != nil || s.cfg.OpenStored == nil || source.CheckFile(e, identity, "") != nil || len(meta.Parts) != 1 {
+		return nil
+	}
+	f := s.cfg.OpenStored(ctx, meta, meta.Parts[0])
+	if f == nil {
+		return nil
+	}
+	if f.Mode = 0o644; e.Exec {
+		f.Mode = 0o755
+	}
+	if e.MTime != 0 {
+		f.Modified = time.Unix(0, e.MTime)
+	}
+	return f
 }
 
 // file is an open file of a result.

@@ -47,6 +47,11 @@ func (c *Controller) ReportMissing(node sheaf.NodeID, missing *wire.Lacking) {
 	}
 }
 
+// RecordMissing is like ReportMissing, but waits for the log.
+func (c *Controller) RecordMissing(ctx context.Context, node sheaf.NodeID, missing *wire.Lacking) error {
+	return c.handleReport(ctx, report{node, missing})
+}
+
 // runReports logs the queued reports until ctx is done.
 func (c *Controller) runReports(ctx context.Context) {
 	for {
