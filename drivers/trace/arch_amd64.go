@@ -11,8 +11,6 @@ var archHandlers = map[uint32]func(call){
 	unix.SYS_NEWFSTATAT: func(c call) { c.probeAt(c.args[3]) },
 	unix.SYS_RENAMEAT:   func(c call) { c.task.rename(c.path(0, 1), c.path(2, 3), 0) },
 
-	unix.SYS_OPEN:     func(c call) { c.task.open(c.path(cwd, 0), c.args[1]) },
-	unix.SYS_CREAT:    func(c call) { c.task.open(c.path(cwd, 0), unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC) },
 	unix.SYS_STAT:     func(c call) { c.task.probe(c.path(cwd, 0), true) },
 	unix.SYS_ACCESS:   func(c call) { c.task.probe(c.path(cwd, 0), true) },
 	unix.SYS_LSTAT:    func(c call) { c.task.probe(c.path(cwd, 0), false) },
@@ -27,6 +25,11 @@ var archHandlers = map[uint32]func(call){
 	unix.SYS_RENAME:   func(c call) { c.task.rename(c.path(cwd, 0), c.path(cwd, 1), 0) },
 }
 
+var archOpeners = map[uint32]func(call) (name, uint64){
+	unix.SYS_OPEN:  func(c call) (name, uint64) { return c.path(cwd, 0), c.args[1] },
+	unix.SYS_CREAT: func(c call) (name, uint64) { return c.path(cwd, 0), unix.O_WRONLY | unix.O_CREAT | unix.O_TRUNC },
+}
+
 func decodeRegisters(r *unix.PtraceRegs) (number uint32, args [6]uint64) {
 	return uint32(r.Orig_rax), [6]uint64{r.Rdi, r.Rsi, r.Rdx, r.R10, r.R8, r.R9}
 }
@@ -38,3 +41,13 @@ func clearUntraced(r *unix.PtraceRegs) { r.Rdi &^= unix.CLONE_UNTRACED }
 
 // skipCall has a system call return a result without being made.
 func skipCall(r *unix.PtraceRegs, result int64) { r.Orig_rax, r.Rax = ^uint64(0), uint64(result) }
+
+// canRestartCalls says that the functions below are implemented, without which a filter must have no listener.
+const canRestartCalls = true
+
+// The results ERESTARTSYS and ERESTARTNOINTR, which only the kernel and tracers see.
+const restartIfAllowed, restartAlways = 1<<64 - 512, 1<<64 - 513
+
+func wasInterrupted(r *unix.PtraceRegs) bool { return r.Rax == restartIfAllowed }
+
+func forceRestart(r *unix.PtraceRegs) { r.Rax = restartAlways }

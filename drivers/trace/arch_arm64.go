@@ -12,6 +12,8 @@ var archHandlers = map[uint32]func(call){
 	unix.SYS_RENAMEAT: func(c call) { c.task.rename(c.path(0, 1), c.path(2, 3), 0) },
 }
 
+var archOpeners map[uint32]func(call) (name, uint64)
+
 func decodeRegisters(r *unix.PtraceRegs) (number uint32, args [6]uint64) {
 	return uint32(r.Regs[8]), [6]uint64(r.Regs[:6])
 }

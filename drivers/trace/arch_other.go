@@ -10,6 +10,7 @@ const nativeArch = 0
 var (
 	emptyPathFlags map[uint32]uint32
 	archHandlers   map[uint32]func(call)
+	archOpeners    map[uint32]func(call) (name, uint64)
 )
 
 func decodeRegisters(*unix.PtraceRegs) (number uint32, args [6]uint64) { return 0, args }

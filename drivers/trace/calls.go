@@ -22,8 +22,6 @@ const cwd = -1
 // handlers has the system calls that are recorded, by their numbers.
 var handlers = func() map[uint32]func(call) {
 	table := map[uint32]func(call){
-		unix.SYS_OPENAT:     func(c call) { c.task.open(c.path(0, 1), c.args[2]) },
-		unix.SYS_OPENAT2:    call.openHow,
 		unix.SYS_STATX:      func(c call) { c.probeAt(c.args[2]) },
 		unix.SYS_FACCESSAT:  func(c call) { c.probeAt(0) },
 		unix.SYS_FACCESSAT2: func(c call) { c.probeAt(c.args[3]) },
@@ -52,6 +50,19 @@ var handlers = func() map[uint32]func(call) {
 		unix.SYS_SETNS:          call.changeMounts,
 	}
 	maps.Copy(table, archHandlers)
+	for number, decode := range openers {
+		table[number] = func(c call) { c.task.open(decode(c)) }
+	}
+	return table
+}()
+
+// openers return the path and the flags of the calls that open a file.
+var openers = func() map[uint32]func(call) (name, uint64) {
+	table := map[uint32]func(call) (name, uint64){
+		unix.SYS_OPENAT:  func(c call) (name, uint64) { return c.path(0, 1), c.args[2] },
+		unix.SYS_OPENAT2: call.openHow,
+	}
+	maps.Copy(table, archOpeners)
 	return table
 }()
 
@@ -124,19 +135,19 @@ func (c call) probeAt(flags uint64) {
 	}
 }
 
-// openHow handles openat2.
-func (c call) openHow() {
+// openHow decodes openat2.
+func (c call) openHow() (name, uint64) {
 	const resolveOffset = 16 // in struct open_how
 	flags := c.readWord(c.args[2])
 	if c.readWord(c.args[2]+resolveOffset)&unix.RESOLVE_IN_ROOT == 0 {
-		c.task.open(c.path(0, 1), flags)
-		return
+		return c.path(0, 1), flags
 	}
 	if text, ok := c.text(1); ok {
 		if root := c.locate(0, ""); root.path != "" {
-			c.task.open(c.task.resolveInRoot(root.path, text, flags&unix.O_NOFOLLOW == 0), flags|unix.O_NOFOLLOW)
+			return c.task.resolveInRoot(root.path, text, flags&unix.O_NOFOLLOW == 0), flags | unix.O_NOFOLLOW
 		}
 	}
+	return name{}, 0
 }
 
 // setUpRing handles io_uring_setup. Most rings only wait for events. The one that libuv opens files with has a thread in the kernel.

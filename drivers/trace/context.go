@@ -3,6 +3,7 @@ package trace
 import (
 	"path/filepath"
 
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/userfiles/deps"
 )
 
@@ -47,7 +48,7 @@ func newScope(s Settings) *deps.Scope {
 
 // resolveLinks leaves a path as it is if it does not exist here.
 func resolveLinks(path string) string {
-	if resolved, err := filepath.EvalSymlinks(path); err == nil && path != "" {
+	if resolved, err := hostpath.EvalLinks(path); err == nil && path != "" {
 		return resolved
 	}
 	return path

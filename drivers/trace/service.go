@@ -6,6 +6,7 @@ import (
 	"net/rpc"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -44,6 +45,9 @@ type FinishRequest struct {
 	Ending
 }
 
+// ListenRequest names the listener of a thread's filter, among the descriptors of the driver.
+type ListenRequest struct{ Thread, Process, FD int }
+
 // service has the methods that the driver calls.
 type service struct {
 	mu       sync.Mutex
@@ -67,12 +71,29 @@ func (s *service) Attach(thread int, _ *bool) error {
 		attached <- nil
 		w.watch()
 		s.mu.Lock()
-		defer s.mu.Unlock()
 		if s.watchers[thread] == w {
 			delete(s.watchers, thread)
 		}
+		s.mu.Unlock()
+		w.listener.Load().stop()
 	}()
 	return <-attached
+}
+
+// Listen takes over a listener. For thread 0 it only tries that.
+func (s *service) Listen(req ListenRequest, _ *bool) error {
+	fd, err := takeListener(req.Process, req.FD)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w := s.watchers[req.Thread]
+	if w == nil {
+		return syscall.Close(fd)
+	}
+	w.listener.Store(w.startListener(fd))
+	return nil
 }
 
 // Begin implements [Thread.Begin].
@@ -93,6 +114,9 @@ func (s *service) Begin(req BeginRequest, _ *bool) error {
 		w.task.close()
 	}
 	w.task, w.user = task, req.User
+	for _, file := range req.Opens {
+		task.open(name{absolute(task.scope.Dir, file.Path), !filepath.IsAbs(file.Path)}, file.Flags)
+	}
 	return nil
 }
 

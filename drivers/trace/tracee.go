@@ -18,7 +18,13 @@ const firstRead = 256
 type tracee struct {
 	pid int
 	buf *[unix.PathMax]byte
+	// hasDied, if set, reports whether the thread no longer waits in its call, so that pid may be that of another.
+	hasDied func() bool
 }
+
+func (t tracee) isGone() bool { return t.hasDied != nil && t.hasDied() }
+
+func (t tracee) procPath(name string) string { return "/proc/" + strconv.Itoa(t.pid) + "/" + name }
 
 // read returns up to size bytes of the tracee's memory. They are valid until the next use of the tracee.
 func (t tracee) read(address uint64, size int) ([]byte, error) {
@@ -29,6 +35,9 @@ func (t tracee) read(address uint64, size int) ([]byte, error) {
 	local := []unix.Iovec{{Base: &t.buf[0]}}
 	local[0].SetLen(size)
 	n, err := unix.ProcessVMReadv(t.pid, local, remote, 0)
+	if t.isGone() {
+		return nil, unix.ESRCH
+	}
 	return t.buf[:max(n, 0)], err
 }
 
@@ -78,7 +87,7 @@ func (t tracee) linkedPath(link string) (string, error) {
 }
 
 func (t tracee) readLink(name string) (string, error) {
-	n, err := unix.Readlink("/proc/"+strconv.Itoa(t.pid)+"/"+name, t.buf[:])
+	n, err := unix.Readlink(t.procPath(name), t.buf[:])
 	return string(t.buf[:max(n, 0)]), err
 }
 

@@ -1,4 +1,4 @@
-// Package trace observes which files the tasks of the exec driver use, with ptrace and a seccomp filter. DESIGN.md explains how.
+// Package trace observes which files the tasks of the exec driver use, with a seccomp filter and ptrace. DESIGN.md explains how.
 package trace
 
 import (
@@ -8,7 +8,9 @@ import (
 	"net/rpc"
 	"os"
 	"os/exec"
+	"runtime"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -50,6 +52,14 @@ type Settings struct {
 	Roots, Own           []string // see deps.Scope
 	// Masked has the paths where the task's mounts show other files than the tracer's, except at Mounted. The tracer reads none there.
 	Masked, Mounted []string
+	// Opens has the files that the thread is about to open for the task. Its own calls are not recorded. They count for one task only.
+	Opens []Open
+}
+
+// Open is a call of open.
+type Open struct {
+	Path  string
+	Flags uint64
 }
 
 // Ending describes the end of a task, or of a request to a worker.
@@ -73,6 +83,8 @@ type Result struct {
 // Tracer starts the tracer process when it is first needed. Its methods may be called concurrently.
 type Tracer struct {
 	Binary string // the agent's, which calls [Main]
+	// OnlyStops has all calls come as ptrace stops, as on a system that gives no listener.
+	OnlyStops bool
 
 	mu      sync.Mutex
 	process *process // nil before the first use
@@ -81,13 +93,15 @@ type Tracer struct {
 // process is a running tracer.
 type process struct {
 	*rpc.Client
-	exited chan struct{}
+	exited  chan struct{}
+	listens atomic.Bool // filters can have a listener
 }
 
 // Thread is a thread of this process whose descendants are traced.
 type Thread struct {
 	process *process
 	tid     int
+	err     error // why its filter has lost its listener, so that its calls fail
 }
 
 // Attach has all processes traced that the calling thread starts from now on. That cannot be undone, so the goroutine must keep the
@@ -97,14 +111,43 @@ func (t *Tracer) Attach() (*Thread, error) {
 	if err != nil {
 		return nil, err
 	}
-	thread := &Thread{p, unix.Gettid()}
+	thread := &Thread{process: p, tid: unix.Gettid()}
 	if err := thread.call("Attach", thread.tid, new(bool)); err != nil {
 		return nil, err
 	}
-	if err := installFilter(); err != nil {
+	if p.listens.Load() {
+		if listener, err := installFilter(buildFilter(true), true); err == nil {
+			if err := thread.pass(listener); err != nil {
+				p.listens.Store(false)
+				thread.err = fmt.Errorf("the tracer cannot take the listener: %w", err)
+			}
+			return thread, nil
+		}
+	}
+	if _, err := installFilter(buildFilter(false), false); err != nil {
 		return nil, fmt.Errorf("the system does not allow a seccomp filter: %w", err)
 	}
 	return thread, nil
+}
+
+// pass moves a listener to the tracer. Calls wait for ever while anybody has one that nobody reads, so it makes no trapped call itself.
+func (t *Thread) pass(listener int) error {
+	return errors.Join(t.call("Listen", ListenRequest{t.tid, os.Getpid(), listener}, new(bool)), unix.Close(listener))
+}
+
+// tryListener finds out whether filters can have a listener. The kernel may be too old, and a sandbox may have the only one, or forbid
+// passing it. A filter cannot be removed, so the calling goroutine must exit, and its thread with it.
+func (p *process) tryListener() {
+	runtime.LockOSThread()
+	if unix.Gettid() == os.Getpid() { // that thread would stay
+		defer runtime.UnlockOSThread()
+		var other sync.WaitGroup
+		other.Go(p.tryListener)
+		other.Wait()
+		return
+	}
+	listener, err := installFilter([]unix.SockFilter{allow}, true)
+	p.listens.Store(err == nil && (&Thread{process: p}).pass(listener) == nil)
 }
 
 func (t *Tracer) start() (*process, error) {
@@ -137,11 +180,15 @@ func (t *Tracer) start() (*process, error) {
 		return nil, errors.Join(fmt.Errorf("start the tracer: %w", err), ours.Close())
 	}
 	_ = unix.Prctl(unix.PR_SET_PTRACER, uintptr(cmd.Process.Pid), 0, 0, 0) // fails without Yama
-	p := &process{rpc.NewClient(ours), make(chan struct{})}
+	p := &process{Client: rpc.NewClient(ours), exited: make(chan struct{})}
 	go func() {
 		_ = errors.Join(wait(), p.Close()) // it may have been killed
 		close(p.exited)
 	}()
+	if canRestartCalls && !t.OnlyStops {
+		started.Go(p.tryListener)
+		started.Wait()
+	}
 	t.process = p
 	return p, nil
 }
@@ -170,8 +217,8 @@ func (t *Tracer) Close() {
 	}
 }
 
-// IsOrphaned reports whether the tracer of a thread has exited, so that it cannot start any program. t may be nil.
-func (t *Thread) IsOrphaned() bool { return t != nil && t.process.hasExited() }
+// IsOrphaned reports whether a thread has lost its tracer, so that it cannot start any program. t may be nil.
+func (t *Thread) IsOrphaned() bool { return t != nil && (t.err != nil || t.process.hasExited()) }
 
 // Begin describes the tasks that the thread starts from now on, one at a time.
 func (t *Thread) Begin(s Settings) error { return t.call("Begin", BeginRequest{t.tid, s}, new(bool)) }
@@ -184,6 +231,9 @@ func (t *Thread) Finish(e Ending) (r Result, err error) {
 }
 
 func (t *Thread) call(method string, request, reply any) error {
+	if t.err != nil {
+		return t.err
+	}
 	err := t.process.Call(serviceName+"."+method, request, reply)
 	if _, replied := errors.AsType[rpc.ServerError](err); err == nil || replied {
 		return err

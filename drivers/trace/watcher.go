@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -21,6 +22,8 @@ type watcher struct {
 	buf      [unix.PathMax]byte
 	leaks    leakChecks
 	deferred []event // the stops of threads that a leak check has released
+
+	listener atomic.Pointer[listener] // nil if all calls come as ptrace stops
 
 	mu   sync.Mutex
 	task *recorder // nil before the first
@@ -71,6 +74,9 @@ func (w *watcher) handleStop(e event) {
 	switch {
 	case e.kind() == 0:
 		signal = uintptr(e.status.StopSignal())
+		if w.listener.Load() != nil && e.pid != w.parent { // Go's own handlers restart calls
+			w.hideInterruption(e.pid)
+		}
 	case e.kind() == unix.PTRACE_EVENT_STOP && e.status.StopSignal() != unix.SIGTRAP:
 		request = unix.PTRACE_LISTEN // it stays stopped until SIGCONT
 	case e.kind() == unix.PTRACE_EVENT_SECCOMP && e.pid != w.parent:
@@ -88,22 +94,29 @@ func (w *watcher) handleCall(pid int) (waits bool) {
 		return false
 	}
 	number, args := decodeRegisters(&regs)
+	return w.record(tracee{pid: pid, buf: &w.buf}, number, args, &regs)
+}
+
+// record is handleCall for both ways in which a call arrives. A notification has no regs.
+func (w *watcher) record(t tracee, number uint32, args [6]uint64, regs *unix.PtraceRegs) (waits bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.task == nil {
+	if w.task == nil || t.isGone() { // the next task may have begun
 		return false
 	}
 	if number == unix.SYS_EXECVE {
 		// Without a tracer its calls would fail, so it dies with that. Its children inherit the option, which the driver must not have.
-		_ = ptrace(unix.PTRACE_SETOPTIONS, pid, traceOptions|unix.PTRACE_O_EXITKILL)
+		_ = ptrace(unix.PTRACE_SETOPTIONS, t.pid, traceOptions|unix.PTRACE_O_EXITKILL)
 		w.task.programs++
 	}
 	if w.task.hasLoader && w.task.programs < 2 {
 		return false
 	}
-	switch c, handle := (call{tracee{pid, &w.buf}, args, w.task}), handlers[number]; {
+	switch c, handle := (call{t, args, w.task}), handlers[number]; {
 	case number == unix.SYS_PTRACE, number == unix.SYS_WAIT4, number == unix.SYS_CLONE && args[0]&unix.CLONE_UNTRACED != 0:
-		waits = w.handleLeakCheck(c, number, new(regs))
+		waits = w.handleLeakCheck(c, number, regs)
+	case number == unix.SYS_SECCOMP && args[1]&unix.SECCOMP_FILTER_FLAG_NEW_LISTENER != 0 && args[2] != 0: // libseccomp only tries the flag
+		w.task.abort("it uses seccomp notification")
 	case handle == nil: // a filter of the task's own has stopped it
 	case c.hasOwnMounts(number):
 		if err := fsuser.Do(w.user, func() error { handle(c); return nil }); err != nil {
