@@ -25,12 +25,17 @@ func environment(taskEnv, defaults []string) (env []string, path string) {
 
 // getenv returns the value of a variable, or "".
 func getenv(env []string, name string) string {
+	value, _ := lookupEnv(env, name)
+	return value
+}
+
+func lookupEnv(env []string, name string) (value string, isSet bool) {
 	for _, v := range env {
 		if len(v) > len(name) && v[len(name)] == '=' && v[:len(name)] == name {
-			return v[len(name)+1:]
+			return v[len(name)+1:], true
 		}
 	}
-	return ""
+	return "", false
 }
 
 // override replaces variables by others, such as those of the execution's devices: a variable of the job must not give it a

@@ -144,7 +144,8 @@ func (t *slot) switchUser(user uint32) error {
 	_, _ = unix.KeyctlInt(unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0)
 	name := "sheaf-" + strconv.FormatUint(uint64(user), 10)
 	t.user, t.defaultEnv = user, []string{"PATH=" + localexec.DefaultPath, "HOME=/tmp", "TMPDIR=/tmp", "USER=" + name, "LOGNAME=" + name}
-	t.defaultEnv = override(t.defaultEnv, inheritedEnv())
+	// Without SHELL, each bash would search for the user in all databases of the system, and then choose this one.
+	t.defaultEnv = override(append(t.defaultEnv, "SHELL=/bin/sh"), inheritedEnv())
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/exec/loader"
 	"github.com/sheaf-run/agent/drivers/oomscore"
 	"github.com/sheaf-run/agent/drivers/proctree"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/netfs"
 )
@@ -38,6 +40,8 @@ type child struct {
 	orphansLeft bool // the slot's group could not be cleared
 	startedSent bool // its Started was sent
 	dir         string
+	physicalDir string       // dir without links, if the program is bash
+	scripts     *scriptCache // of its slot; nil if only bash may run a script
 	workDir     drivers.WorkingDir
 	inPlace     bool     // dir is the user's
 	foreground  bool     // it is in this process's session and group
@@ -252,6 +256,9 @@ func (t *slot) forkChild(e *execution, c *child, cfg *config, files *filesystem,
 		err = t.forkIsolated(e.start, c, attr, cfg, files.defaultEnv)
 		c.dir = files.hostDir
 	default:
+		if e.start.GetWorker() == nil && len(c.toLoad) == 0 && attr.Sys.Credential == nil { // the files must be those that the task would open
+			c.scripts = &t.scripts
+		}
 		err = c.fork(e.start, cfg, d.shell(), files.defaultEnv, attr)
 		if len(c.workDir.Dirs) > 0 && len(c.environments) == 0 {
 			c.dir = files.hostDir
@@ -316,8 +323,14 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *localexec.Shell,
 	}
 	var path string
 	attr.Env, path = environment(override(start.GetEnv(), start.GetDevices().GetEnv()), defaults)
+	if cfg.Command == "bash" {
+		c.physicalDir, _ = hostpath.EvalLinks(c.dir) // then the fork fails too
+	}
 	if shell != nil {
-		attr.Env = override(attr.Env, []string{"PWD=" + c.dir})
+		attr.Env = slices.DeleteFunc(slices.Clone(attr.Env), func(v string) bool { return strings.HasPrefix(v, "PWD=") })
+		if c.physicalDir != c.dir { // otherwise bash finds the same, and need not check each of its directories
+			attr.Env = append(attr.Env, "PWD="+c.dir)
+		}
 	}
 	program, err := find(cfg.Command, c.dir, path)
 	if len(c.environments) > 0 && filepath.Base(cfg.Command) == cfg.Command { // a relative entry of PATH may lead into one
@@ -332,8 +345,16 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *localexec.Shell,
 		return err
 	}
 	hasLoader := len(c.toLoad) > 0 || c.landlock != nil
-	if err := c.tracing.begin(start, c.dir, hasLoader, attr); err != nil {
+	attr.Env = c.tracing.attach(attr.Env)
+	simple := c.findSimple(cfg.Args, attr)
+	// This is the only call, also if bash has to take over. A second recorder would take a truncated file for the original.
+	if err := c.tracing.begin(start, c.dir, attr.Env, hasLoader, simple.opens()); err != nil {
 		return err
+	}
+	if simple != nil {
+		if c.pid, err = simple.fork(*attr); err == nil {
+			return nil
+		}
 	}
 	argv := append([]string{cfg.Command}, cfg.Args...)
 	if hasLoader {

@@ -50,6 +50,7 @@ type slot struct {
 
 	configJSON []byte // of the last execution
 	parsed     *config
+	scripts    scriptCache
 }
 
 func newSlot(s *session, number int) *slot {

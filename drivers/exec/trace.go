@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/trace"
@@ -74,22 +73,29 @@ func (t *tracing) isOrphaned() bool { return t != nil && t.thread.IsOrphaned() }
 // noRing keeps libuv from opening files through io_uring, which the tracer does not see.
 const noRing = "UV_USE_IO_URING"
 
-// begin prepares the calling thread to fork a traced program in a working directory, and completes its variables. t may be nil.
-func (t *tracing) begin(start *driverpb.Start, dir string, hasLoader bool, attr *syscall.ProcAttr) error {
-	if t == nil || t.err != nil {
+// attach has the calling thread traced, and returns the variables that its programs need then. t may be nil.
+func (t *tracing) attach(env []string) []string {
+	if t == nil {
+		return env
+	}
+	if t.thread == nil && t.err == nil {
+		t.thread, t.err = t.tracer.Attach()
+	}
+	if _, isSet := lookupEnv(env, noRing); isSet || t.thread == nil {
+		return env
+	}
+	return append(slices.Clip(env), noRing+"=0")
+}
+
+// begin follows attach, and describes the next program of the thread. t may be nil.
+func (t *tracing) begin(start *driverpb.Start, dir string, env []string, hasLoader bool, opens []trace.Open) error {
+	if t == nil || t.thread == nil {
 		return nil
 	}
-	if t.thread == nil {
-		if t.thread, t.err = t.tracer.Attach(); t.err != nil {
-			return nil
-		}
-	}
-	if !slices.ContainsFunc(attr.Env, func(assignment string) bool { return strings.HasPrefix(assignment, noRing+"=") }) {
-		attr.Env = append(slices.Clip(attr.Env), noRing+"=0")
-	}
-	settings := t.settingsFor(start, dir, attr.Env)
-	settings.HasLoader = hasLoader
-	if settings.User == 0 && reflect.DeepEqual(settings, t.settings) { // saves a round trip; with a user, the directory is opened
+	settings := t.settingsFor(start, dir, env)
+	settings.HasLoader, settings.Opens = hasLoader, opens
+	// This saves a round trip. With a user, the directory is opened.
+	if settings.User == 0 && opens == nil && reflect.DeepEqual(settings, t.settings) {
 		return nil
 	}
 	t.settings = settings

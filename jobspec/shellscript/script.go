@@ -251,19 +251,24 @@ func (sh *shell) words(w Word) string {
 	return markerStart + name + markerEnd
 }
 
+// takeArguments returns the commands that move the first arguments of a script to variables, which are counted from 1.
+func takeArguments(count int, variable func(int) string) string {
+	assignments := make([]string, count)
+	for i := range assignments {
+		assignments[i] = fmt.Sprintf(`%s="${%d}"`, variable(i+1), i+1)
+	}
+	return fmt.Sprintf("%s; shift %d; ", strings.Join(assignments, " "), count)
+}
+
 // program returns the edited script with its prelude, on its first line so that line numbers stay. The arguments are the single
 // values, then the lists, then the script's own. count is the expression for the length of a list, after the single values.
 func (sh *shell) program(body, count string) string {
 	var b strings.Builder
 	if len(sh.singles) > 0 {
-		assignments := make([]string, len(sh.singles))
-		for i := range assignments {
-			assignments[i] = fmt.Sprintf(`%s="${%d}"`, sh.variable(strconv.Itoa(i+1)), i+1)
-		}
 		if sh.export {
 			b.WriteString("export ")
 		}
-		fmt.Fprintf(&b, "%s; shift %d; ", strings.Join(assignments, " "), len(sh.singles))
+		b.WriteString(takeArguments(len(sh.singles), func(i int) string { return sh.variable(strconv.Itoa(i)) }))
 	}
 	if len(sh.lists) == 0 {
 		return b.String() + body
