@@ -327,7 +327,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes one to two hours
 	$(GO) run ./e2e/cmd/bench -agent bin/agent -plot docs/bench.svg -network-plot docs/network.svg \
-	  -only everyday,samples,start,copies,keep,latency,wasm,compute,exec,peers,mock,sizes,fair,runs,local,run,versions,done,nfs,workers,python,grid,joblib,previous,width,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,network,direct,fastlinks,placement,files,containers,tails
+	  -only pipelines,everyday,samples,start,copies,keep,latency,wasm,compute,exec,peers,mock,sizes,fair,runs,local,run,versions,done,nfs,workers,python,grid,joblib,previous,width,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,network,direct,fastlinks,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/cmd/bench -agent bin/agent -only split,fleet,agents,failover,submit,table,standing,chains,days,page,reuse

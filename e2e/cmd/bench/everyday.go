@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
@@ -30,7 +31,7 @@ const (
 // ./home. $n and $size are the row's numbers at the current scale, and $pair counts the pairs.
 type everydayRow struct {
 	key, name string
-	goal      float64 // the highest ratio of wall times
+	goal      float64 // the highest ratio of wall times; 0 for none
 	n, size   int     // items, and the bytes or lines of one
 	pairs     int     // 0 for everydayPairs
 	service   service // nil for none
@@ -41,9 +42,13 @@ type everydayRow struct {
 	own, peer string
 	check     string // compares the results of the last pair
 
-	// rules is a Makefile that does the same work. With it, own is also timed when nothing has changed, beside make.
-	rules         string
-	unchangedGoal float64
+	// rules is a Makefile that does the same work. With timesUnchanged, own is also timed when nothing has changed, beside make.
+	rules          string
+	timesUnchanged bool
+	unchangedGoal  float64 // 0 for none
+
+	showsBytes bool // its commands' reads and writes are figures too
+	writesGoal float64
 }
 
 // service starts something that a row needs, and adds its address to the row's environment.
@@ -85,9 +90,12 @@ func (b *bench) everyday(ctx context.Context) error {
 }
 
 func (r *everydayRun) measureRow(ctx context.Context, row everydayRow) (err error) {
+	if !strings.Contains(row.key, r.rowKey) {
+		return nil
+	}
 	n := max(min(row.n, 3), r.scaled(row.n)) // more tasks than slots at any scale
 	r.env = []string{"PATH=" + r.dir + ":" + os.Getenv("PATH"), "HOME=" + filepath.Join(r.work, "home"), "LANG=C.UTF-8",
-		"SHEAF_ENGINE=none", "n=" + strconv.Itoa(n), "size=" + strconv.Itoa(r.scaled(row.size))}
+		"SHELL=/bin/bash", "SHEAF_ENGINE=none", "n=" + strconv.Itoa(n), "size=" + strconv.Itoa(r.scaled(row.size))}
 	create := r.command(ctx, `mkdir -p "$0"/{home,texts} && cd "$0" && echo "$1" >job.hcl && echo "$2" >Makefile`)
 	create.Args = append(create.Args, r.work, row.job, "SHELL = bash\n.SECONDARY:\n"+row.rules)
 	if _, err := measureCommand(create); err != nil {
@@ -104,8 +112,14 @@ func (r *everydayRun) measureRow(ctx context.Context, row everydayRow) (err erro
 		return err
 	}
 	time.Sleep(time.Duration(r.scale * float64(inputAge)))
-	if err := r.compareRow(ctx, row); err != nil || row.unchangedGoal == 0 {
+	if err := r.compareRow(ctx, row); err != nil {
 		return err
+	}
+	if row.showsBytes {
+		return r.addIOBytes(ctx, row)
+	}
+	if !row.timesUnchanged {
+		return nil
 	}
 	if _, err := measureCommand(r.script(ctx, runMake, false)); err != nil {
 		return err

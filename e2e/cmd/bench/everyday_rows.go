@@ -91,17 +91,17 @@ var everydayRows = []everydayRow{
 	{key: "validate", name: "job validate", goal: 5, n: 3, pairs: localPairs, job: wordsJob, rules: wordsRules, setup: smallTexts,
 		reset: keepAll, own: "agent job validate job.hcl", peer: "make -n"},
 
-	{key: "words.3", name: "the quickstart's job, 3 files", goal: 6, unchangedGoal: 12, n: 3, pairs: localPairs, job: wordsJob,
+	{key: "words.3", name: "the quickstart's job, 3 files", goal: 6, timesUnchanged: true, unchangedGoal: 12, n: 3, pairs: localPairs, job: wordsJob,
 		setup: smallTexts, own: runLocal, peer: wordsXargs, rules: wordsRules, check: sameWords},
-	{key: "words.300", name: "the quickstart's job, 300 files", goal: 1.6, unchangedGoal: 12, n: 300, job: wordsJob,
+	{key: "words.300", name: "the quickstart's job, 300 files", goal: 1.6, timesUnchanged: true, unchangedGoal: 12, n: 300, job: wordsJob,
 		setup: smallTexts, own: runLocal, peer: wordsXargs, rules: wordsRules, check: sameWords},
-	{key: "words.5000", name: "the quickstart's job, 5,000 files", goal: 1.5, unchangedGoal: 6, n: 5000, pairs: 3, job: wordsJob,
+	{key: "words.5000", name: "the quickstart's job, 5,000 files", goal: 1.5, timesUnchanged: true, unchangedGoal: 6, n: 5000, pairs: 3, job: wordsJob,
 		setup: smallTexts, own: runLocal, peer: wordsXargs, rules: wordsRules, check: sameWords},
 
-	{key: "wc", name: "wc -l of 20 files of 100 MB", goal: 1.6, unchangedGoal: 12, n: 20, size: 100e6,
+	{key: "wc", name: "wc -l of 20 files of 100 MB", goal: 1.6, timesUnchanged: true, unchangedGoal: 12, n: 20, size: 100e6,
 		job: textJob("wc", "wc -l < ${item.path} > out/${item.name}"), setup: largeTexts,
 		own: runLocal, peer: eachText("wc -l <texts/$1 >out/$1"), rules: textRules("wc -l <$< >$@"), check: sameFiles},
-	{key: "cp", name: "cp of 20 files of 100 MB", goal: 3, unchangedGoal: 12, n: 20, size: 100e6, pairs: 3,
+	{key: "cp", name: "cp of 20 files of 100 MB", goal: 3, timesUnchanged: true, unchangedGoal: 12, n: 20, size: 100e6, pairs: 3,
 		job: textJob("cp", "cp ${item.path} out/"), setup: largeTexts, own: runLocal, peer: eachText("cp texts/$1 out/"),
 		rules: "all: $(subst texts/,out/,$(wildcard texts/*))\nout/%: texts/%; cp $< $@", check: sameFiles},
 	{key: "broadcast", name: "a broadcast of 500 MB to 20 tasks", goal: 3, n: 20, size: 500e6,
@@ -136,7 +136,7 @@ var everydayRows = []everydayRow{
 		job:   strings.Replace(wordsJob, `source = "texts"`, `source = "WEB/texts.tgz#unpack"`, 1),
 		setup: smallTexts + `tar -czf texts.tgz -C texts .; sed -i "s|WEB|$web|" job.hcl`, reset: forgetAll + "; rm -r texts; mkdir texts",
 		own: runLocal, peer: "curl -fsS $web/texts.tgz | tar -xzC texts; " + wordsXargs, check: sameWords},
-	{key: "three", name: "three jobs, 300 files", goal: 1.6, unchangedGoal: 12, n: 300, setup: smallTexts,
+	{key: "three", name: "three jobs, 300 files", goal: 1.6, timesUnchanged: true, unchangedGoal: 12, n: 300, setup: smallTexts,
 		job: stageJob("one", "texts") + stageJob("two", "job://one/out") + stageJob("three", "job://two/out"),
 		own: runLocal, peer: runMake,
 		rules: "all: $(patsubst texts/%,out/%.3,$(wildcard texts/*))\n" +
@@ -144,8 +144,11 @@ var everydayRows = []everydayRow{
 		check: `cmp <(cat out/*.3) <(cat result/three/out/*)`},
 	{key: "ssh", name: "300 files on ssh:local", goal: 2, n: 300, job: wordsJob, setup: smallTexts,
 		own: "agent job run -on ssh:local job.hcl -o result", peer: wordsXargs, check: sameWords},
-	{key: "resume", name: "agent run -resume, 300 files", goal: 1.5, unchangedGoal: 7, n: 300, setup: smallTexts,
+	{key: "resume", name: "agent run -resume, 300 files", goal: 1.5, timesUnchanged: true, unchangedGoal: 7, n: 300, setup: smallTexts,
 		reset: forgetAll + "; mkdir result", own: wordsResume, peer: eachText(`echo $1 $(wc -w <texts/$1) >out/$1`), rules: wordsRules,
+		check: "diff -r out result"},
+	{key: "gzip", name: "agent run -resume, gzip of 1,200 logs", goal: 0.9, setup: "cp ../logs/* texts", reset: forgetAll + "; mkdir result",
+		own: `agent run -q -resume 'texts/*' -- 'gzip -nc {} > result/{/}.gz'`, peer: eachText("gzip -nc texts/$1 >out/$1.gz"),
 		check: "diff -r out result"},
 
 	// A run before the pairs unpacks the image. Without a PATH, Sheaf finds no Apptainer, and uses runc.
@@ -156,7 +159,7 @@ var everydayRows = []everydayRow{
 		job: imageJob, setup: smallTexts + oneContainer + "mkdir out", reset: "rm -rf result joined out/*",
 		own: runLocal, peer: runContainer, check: sameWords},
 
-	{key: "cluster", name: "300 files on a cluster", goal: 1.6, unchangedGoal: 10, n: 300, service: (*everydayRun).serveCluster,
+	{key: "cluster", name: "300 files on a cluster", goal: 1.6, timesUnchanged: true, unchangedGoal: 10, n: 300, service: (*everydayRun).serveCluster,
 		job: wordsJob, setup: smallTexts, reset: editTexts,
 		own: "agent job run -on cluster job.hcl -o result", peer: wordsXargs, rules: wordsRules, check: sameWords},
 	{key: "form", name: "300 files by an HTTP form", goal: 1.5, n: 300, service: (*everydayRun).serveCluster,

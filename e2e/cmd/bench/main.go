@@ -23,6 +23,7 @@ import (
 // parts are the measurements, in the order in which they run.
 var parts = []part{
 	{"everyday", "the commands that users type most, vs. xargs, make and the like", (*bench).everyday},
+	{"pipelines", "the first run of three pipelines, vs. Snakemake", (*bench).firstRuns},
 	{"samples", "a pipeline over a sheet of samples, vs. Snakemake", (*bench).samples},
 	{"start", "starting an agent, and its memory when idle", (*bench).start},
 	{"latency", "one no-op from submission to seen commit", (*bench).latency},
@@ -108,6 +109,7 @@ type bench struct {
 	binary      string  // the binary
 	root        string  // directory for everything written
 	scale       float64 // factor for the targets' numbers of partitions and runs
+	rowKey      string  // a part of the keys of the rows to measure, in the parts that have rows
 	out         io.Writer
 	profileDir  string // directory for the agents' CPU profiles; "" for none
 	plot        string // file for a plot by size; "" for none
@@ -129,6 +131,7 @@ func main() {
 	only := flag.String("only", "",
 		"parts to run, separated by commas; otherwise those that are listed before peers")
 	scale := flag.Float64("scale", 1, "this share of the partitions and runs; targets are for 1")
+	rows := flag.String("rows", "", "of the parts pipelines, everyday and samples, only the rows whose keys contain this")
 	dir := flag.String("dir", "", "where agents keep their state; a disk, not memory (default: the system's temporary directory)")
 	results := flag.String("o", "", "file for the figures (default "+currentResults+", or with -scale a file in bin)")
 	svg := flag.String("plot", "", "file for a plot of what was measured by size, as SVG")
@@ -151,7 +154,7 @@ func main() {
 			*results = fmt.Sprintf("bin/bench-scale-%v.json", *scale)
 		}
 	}
-	b := &bench{binary: *agent, scale: *scale, out: os.Stdout, profileDir: *profiles, plot: *svg, networkPlot: *networkSVG}
+	b := &bench{binary: *agent, scale: *scale, rowKey: *rows, out: os.Stdout, profileDir: *profiles, plot: *svg, networkPlot: *networkSVG}
 	met, err := b.run(ctx, *only, *dir, *results)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
@@ -57,7 +58,9 @@ rule three:
     shell: "cat {input} > {output}"
 END
 `
-	writeSheet = `{ echo sample,file; ls texts | sed 's/\(.*\).txt/s\1,&/'; } >samples.csv; `
+	runPipeline  = "agent run job.hcl -o result"
+	runSnakemake = "snakemake --quiet -c2 --scheduler greedy"
+	writeSheet   = `{ echo sample,file; ls texts | sed 's/\(.*\).txt/s\1,&/'; } >samples.csv; `
 )
 
 // samples times a pipeline beside Snakemake: a first run, an unchanged one, and one with a new sample.
@@ -67,18 +70,25 @@ func (b *bench) samples(ctx context.Context) error {
 		return err
 	}
 	defer os.RemoveAll(s.dir)
-	for _, n := range []int{200, 2000} {
+	for _, size := range []struct {
+		n    int
+		goal float64
+	}{{200, 0.5}, {2000, 0.3}} {
+		n := size.n
 		key, name := fmt.Sprint("samples.", n), fmt.Sprintf("samples: %d, ", n)
+		if !strings.Contains(key, b.rowKey) {
+			continue
+		}
 		r := &everydayRun{shellBench: s, work: filepath.Join(s.dir, key)}
-		row := everydayRow{key: key, name: name + "first run", goal: 0.5, n: n, job: samplesJobs,
+		row := everydayRow{key: key, name: name + "first run", goal: size.goal, n: n, job: samplesJobs,
 			setup: smallTexts + writeSheet + writeSnakefile, reset: forgetAll + "; rm -rf .snakemake",
-			own: "agent run job.hcl -o result", peer: "snakemake --quiet -c2 --scheduler greedy",
+			own: runPipeline, peer: runSnakemake,
 			check: "cmp out/all result/summary/report/all"}
 		if err := r.measureRow(ctx, row); err != nil {
 			return err
 		}
 		time.Sleep(time.Duration(r.scale * float64(inputAge)))
-		row.key, row.name, row.reset = key+".unchanged", name+"unchanged", keepAll
+		row.key, row.name, row.reset, row.goal = key+".unchanged", name+"unchanged", keepAll, 0.5
 		if err := r.compareRow(ctx, row); err != nil {
 			return err
 		}
