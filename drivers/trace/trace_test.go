@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 type slot struct {
 	t      *testing.T
 	dir    string
+	tracer testTracer
 	thread *Thread
 	calls  chan func() // run on its thread
 	sets   deps.Sets
@@ -38,10 +39,24 @@ func newSlot(t *testing.T, setup string) *slot {
 	t.Helper()
 	binary, err := os.Executable()
 	check(t, err)
-	s, tracer := &slot{t: t, dir: resolveLinks(t.TempDir()), calls: make(chan func()), sets: deps.Sets{}}, &Tracer{Binary: binary}
+	tracer := testTracer{&Tracer{Binary: binary, OnlyStops: strings.Contains(t.Name(), onlyStops)}}
+	t.Cleanup(tracer.Close)
+	s := tracer.newSlot(t, resolveLinks(t.TempDir()))
 	if out, err := s.command(setup).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", setup, err, out)
 	}
+	wantsListener := !tracer.OnlyStops && os.Getenv("SHEAF_TEST_SANDBOX") == "" && kernelHasListeners()
+	if got := s.thread.process.listens.Load(); got != wantsListener {
+		t.Fatalf("got a listener = %t, want %t", got, wantsListener)
+	}
+	return s
+}
+
+type testTracer struct{ *Tracer }
+
+func (tracer testTracer) newSlot(t *testing.T, dir string) *slot {
+	t.Helper()
+	s := &slot{t: t, dir: dir, tracer: tracer, calls: make(chan func()), sets: deps.Sets{}}
 	var serve func()
 	serve = func() {
 		if runtime.LockOSThread(); os.Getpid() == unix.Gettid() { // the first thread never exits
@@ -56,7 +71,8 @@ func newSlot(t *testing.T, setup string) *slot {
 		}
 	}
 	go serve()
-	t.Cleanup(func() { close(s.calls); tracer.Close() })
+	t.Cleanup(func() { close(s.calls) })
+	var err error
 	s.do(func() { s.thread, err = tracer.Attach() })
 	check(t, err)
 	check(t, s.thread.Begin(Settings{Dir: s.dir, Home: s.dir}))
@@ -140,7 +156,9 @@ const project = `mkdir d bin; echo a >a; echo x >d/x; echo 1 >t.csv; ln -s d l; 
 // libc begins a script in Python that has the C library as c.
 const libc = `python3 -ISc 'import ctypes, os; c = ctypes.CDLL(None); `
 
-func TestAccesses(t *testing.T) {
+func TestAccesses(t *testing.T) { bothWays(t, testAccesses) }
+
+func testAccesses(t *testing.T) {
 	needs.Programs(t, "python3")
 	for script, want := range map[string]string{
 		"cat a; test -e no; cat .cache/x /etc/passwd": "probe-absent:no read:a",
@@ -211,7 +229,9 @@ func TestTasksShareSets(t *testing.T) {
 	}
 }
 
-func TestWorkerRequests(t *testing.T) {
+func TestWorkerRequests(t *testing.T) { bothWays(t, testWorkerRequests) }
+
+func testWorkerRequests(t *testing.T) {
 	s := newSlot(t, "touch model a.txt a.meta b.txt b.meta lazy")
 	s.run("cat model a.txt a.meta; echo >log; echo >a.out", Ending{Continues: true, Items: []string{"a.txt"}})
 	_, _, trace := s.run("cat b.txt b.meta lazy", Ending{Continues: true, Items: []string{"b.txt"}})
@@ -221,7 +241,9 @@ func TestWorkerRequests(t *testing.T) {
 }
 
 // TestGaps: a trace with a gap keeps what was seen.
-func TestGaps(t *testing.T) {
+func TestGaps(t *testing.T) { bothWays(t, testGaps) }
+
+func testGaps(t *testing.T) {
 	needs.Programs(t, "python3")
 	for want, script := range map[string]string{
 		"io_uring":                  libc + `c.syscall(425, 1, bytes(8) + bytes([2]) + bytes(111))'`,
@@ -246,7 +268,9 @@ func TestGaps(t *testing.T) {
 }
 
 // TestMaskedPaths: where a task has other files than the tracer, nothing of the tracer's reaches the trace.
-func TestMaskedPaths(t *testing.T) {
+func TestMaskedPaths(t *testing.T) { bothWays(t, testMaskedPaths) }
+
+func testMaskedPaths(t *testing.T) {
 	s := newSlot(t, "mkdir -p masked/mounted; touch masked/secret masked/mounted/x; ln -s ../target masked/link")
 	check(t, s.thread.Begin(Settings{Dir: s.dir, Masked: []string{s.dir + "/masked"}, Mounted: []string{s.dir + "/masked/mounted"}}))
 	_, _, trace := s.run("cat masked/link masked/mounted/x; ls masked; mv masked moved", Ending{})
@@ -257,7 +281,9 @@ func TestMaskedPaths(t *testing.T) {
 }
 
 // TestLeakCheck: LeakSanitizer stops all threads with ptrace, and needs their registers to tell a leak from a pointer that is in use.
-func TestLeakCheck(t *testing.T) {
+func TestLeakCheck(t *testing.T) { bothWays(t, testLeakCheck) }
+
+func testLeakCheck(t *testing.T) {
 	needs.Programs(t, "gcc")
 	const source = `#include <pthread.h>
 #include <stdlib.h>
@@ -282,7 +308,9 @@ int main(int argc, char **argv) {
 }
 
 // TestDeathOfTracer: without a tracer, each call that the filter traps would fail.
-func TestDeathOfTracer(t *testing.T) {
+func TestDeathOfTracer(t *testing.T) { bothWays(t, testDeathOfTracer) }
+
+func testDeathOfTracer(t *testing.T) {
 	s := newSlot(t, "")
 	var err error
 	s.do(func() {
@@ -294,7 +322,9 @@ func TestDeathOfTracer(t *testing.T) {
 	}
 }
 
-func TestAbort(t *testing.T) {
+func TestAbort(t *testing.T) { bothWays(t, testAbort) }
+
+func testAbort(t *testing.T) {
 	needs.Programs(t, "python3")
 	const ptrace = `python3 -ISc 'import ctypes; ctypes.CDLL(None).ptrace(0, 0, 0, 0)'`
 	for script, want := range map[string]string{"./setid": "", ptrace: "", "echo >out; ./setid": "", "echo >>log; ./setid": "log",
@@ -312,7 +342,9 @@ func TestAbort(t *testing.T) {
 }
 
 // TestTransparency: programs compute the same with and without a trace.
-func TestTransparency(t *testing.T) {
+func TestTransparency(t *testing.T) { bothWays(t, testTransparency) }
+
+func testTransparency(t *testing.T) {
 	const storm = `i=0; while [ $i -lt 20 ]; do i=$((i+1)); sleep 0.01 & for k in 1 2 3 4 5 6 7 8 9 10; do %s; done; done; wait`
 	for name, script := range map[string]string{
 		"signals during tests": "sh -c '" + fmt.Sprintf(storm, "[ -e a ] || echo missing") + "'",
