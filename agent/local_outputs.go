@@ -46,5 +46,16 @@ func (o LocalOutputs) RecordLinks(isWritten bool, since time.Time) {
 // DropEdited has the outputs count as lost that were edited through a link, and returns the names of those files.
 func (o LocalOutputs) DropEdited(ctx context.Context) ([]string, error) {
 	c := o.agent.clients[0]
-	return c.CheckLinks(ctx, func(missing *wire.Lacking) error { return o.agent.server.RecordMissing(ctx, c.ID(), missing) })
+	lose := func(missing *wire.Lacking) error { return o.agent.server.RecordMissing(ctx, c.ID(), missing) }
+	return c.CheckLinks(ctx, o.isCommitted, lose)
+}
+
+// isCommitted reports whether the output of an attempt counts, and is not known to be lost.
+func (o LocalOutputs) isCommitted(run sheaf.RunID, partition int, attempt uint32) bool {
+	r := o.agent.server.Snapshot().Run(run)
+	if r == nil || r.Partitions == nil || partition >= r.Partitions.Len() { // the last is a reduce, which is never reused
+		return false
+	}
+	row := r.Partitions.Row(partition)
+	return row.State == sheaf.PartitionSucceeded && row.Attempt == attempt && !r.Lost.Contains(partition)
 }

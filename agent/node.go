@@ -23,7 +23,7 @@ type clientNode interface {
 	OpenOutput(sheaf.RunID, sheaf.File, sheaf.Part) (*os.File, error)
 	NoteLink(sheaf.RunID, sheaf.File, sheaf.Part) error
 	RecordLinks(arePlaced bool, since time.Time)
-	CheckLinks(ctx context.Context, lose func(*wire.Lacking) error) (edited []string, err error)
+	CheckLinks(ctx context.Context, mayReuse func(sheaf.RunID, int, uint32) bool, lose func(*wire.Lacking) error) ([]string, error)
 	RestoreCheckpoint(ctx context.Context, run sheaf.RunID, partition int, attempt uint32, digest [32]byte, dir string) error
 	GotCheckpoints() bool
 }

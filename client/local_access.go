@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/sheaf-run/agent/client/stored"
 	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -41,12 +42,13 @@ func (c *Client) RecordLinks(arePlaced bool, since time.Time) {
 }
 
 // CheckLinks is [stored.Links.Check], while Run is running.
-func (c *Client) CheckLinks(ctx context.Context, lose func(*wire.Lacking) error) (edited []string, err error) {
+func (c *Client) CheckLinks(ctx context.Context, mayReuse func(sheaf.RunID, int, uint32) bool,
+	lose func(*wire.Lacking) error) (edited []string, err error) {
 	w := c.running.Load()
 	if w == nil {
 		return nil, errNotRunning
 	}
-	return w.links.Check(ctx, lose)
+	return w.links.Check(ctx, stored.Servers{MayReuse: mayReuse, RecordMissing: lose})
 }
 
 // RestoreCheckpoint copies a checkpoint on this client into an empty directory, while Run is running.

@@ -3,7 +3,9 @@ package stored
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"runtime"
 	"slices"
 	"sync"
@@ -75,15 +77,23 @@ func (s *Links) Record(arePlaced bool, since time.Time) {
 	}
 }
 
-// Check finds the linked files that no longer have their content. It passes their outputs to lose, deletes them from the store, and returns
-// the names of the files. Only a file whose key has moved is read.
-func (s *Links) Check(ctx context.Context, lose func(*wire.Lacking) error) (edited []string, err error) {
+// Servers decide about the reuse of outputs.
+type Servers struct {
+	// MayReuse is false for an output that is lost, or whose run is being deleted.
+	MayReuse func(run sheaf.RunID, partition int, attempt uint32) bool
+	// RecordMissing returns when MayReuse is false for some outputs.
+	RecordMissing func(*wire.Lacking) error
+}
+
+// Check finds the linked files that no longer have their content. It has their outputs count as lost, deletes them from the store, and
+// returns the names of the files. Only a file whose key has moved is read.
+func (s *Links) Check(ctx context.Context, servers Servers) (edited []string, err error) {
 	runs, err := s.Store.Runs()
 	if err != nil {
 		return nil, err
 	}
 	for _, id := range runs {
-		names, err := s.checkRun(ctx, id, lose)
+		names, err := s.checkRun(ctx, id, servers)
 		if err != nil {
 			return nil, fmt.Errorf("check the outputs that run %s shares with its result: %w", id, err)
 		}
@@ -92,15 +102,13 @@ func (s *Links) Check(ctx context.Context, lose func(*wire.Lacking) error) (edit
 	return edited, nil
 }
 
-func (s *Links) checkRun(ctx context.Context, id sheaf.RunID, lose func(*wire.Lacking) error) (edited []string, _ error) {
+func (s *Links) checkRun(ctx context.Context, id sheaf.RunID, servers Servers) (edited []string, _ error) {
 	r, err := s.Store.Run(id)
 	if err != nil {
 		return nil, err
 	}
-	files, err := r.Linked()
-	if err != nil {
-		return nil, err
-	}
+	files, _ := r.Linked() // without its note, the next reader of a file finds an edit
+	files = slices.DeleteFunc(files, func(f store.LinkedFile) bool { return !servers.MayReuse(id, f.Partition, f.Attempt) })
 	states := make([]linkState, len(files))
 	var g errgroup.Group
 	g.SetLimit(runtime.GOMAXPROCS(0))
@@ -113,7 +121,8 @@ func (s *Links) checkRun(ctx context.Context, id sheaf.RunID, lose func(*wire.La
 	if err := g.Wait(); err != nil || !slices.ContainsFunc(states, func(s linkState) bool { return s != linkUnchanged }) {
 		return nil, err
 	}
-	lost, report := map[store.Key]bool{}, &wire.Lacking{Outputs: &wire.Executions{Run: string(id)}, Reason: "a file of its output was edited"}
+	lost := map[store.Key]bool{}
+	report := &wire.Lacking{Outputs: &wire.Executions{Run: string(id)}, Reason: "a file of its output was edited"}
 	for i, f := range files {
 		if k := (link{r, f}).key(); states[i] == linkEdited {
 			if edited = append(edited, f.Output+"/"+string(f.Path)); !lost[k] {
@@ -123,23 +132,22 @@ func (s *Links) checkRun(ctx context.Context, id sheaf.RunID, lose func(*wire.La
 		}
 	}
 	if len(lost) > 0 {
-		if err := lose(report); err != nil {
+		if err := servers.RecordMissing(report); err != nil {
 			return nil, err
 		}
 	}
 	for k := range lost {
-		if err := r.DeleteOutput(k); err != nil {
-			return nil, err
-		}
+		_ = r.DeleteOutput(k) // otherwise it goes with its run
 	}
-	return edited, r.SetLinked(slices.DeleteFunc(files, func(f store.LinkedFile) bool { return lost[link{r, f}.key()] }))
+	_ = r.SetLinked(files) // otherwise the next command reads them again
+	return edited, nil
 }
 
 type linkState uint8
 
 const (
 	linkUnchanged linkState = iota
-	linkTouched             // its key has moved, but its content is the same
+	linkTouched             // its key has moved, but it is not known to differ
 	linkEdited              // or unreadable
 )
 
@@ -147,7 +155,7 @@ const (
 func (l link) check(ctx context.Context) (linkState, uint64) {
 	f, err := l.open()
 	if err != nil {
-		return linkEdited, 0
+		return stateAfter(err), 0
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err == nil {
@@ -155,8 +163,16 @@ func (l link) check(ctx context.Context) (linkState, uint64) {
 			return linkUnchanged, key
 		}
 	}
-	if f.Verify(ctx) != nil {
-		return linkEdited, 0
+	if err := f.Verify(ctx); err != nil {
+		return stateAfter(err), 0
 	}
 	return linkTouched, f.Key()
+}
+
+// stateAfter returns the state of a file that could not be verified. An error that may pass, such as a lack of descriptors, proves nothing.
+func stateAfter(err error) linkState {
+	if errors.Is(err, intact.ErrCorrupt) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) || isDiskError(err) {
+		return linkEdited
+	}
+	return linkTouched
 }

@@ -32,9 +32,9 @@ func (s *session) dropEditedOutputs(ctx context.Context) error {
 	switch len(edited) {
 	case 0:
 	case 1:
-		s.UI.Notef("%s was edited in place, and the state has no other copy: its partition runs again", phrase.Escape(edited[0]))
+		s.UI.Notef("%s was edited or made unreadable, and the state has no other copy: its partition runs again", phrase.Escape(edited[0]))
 	default:
-		s.UI.Notef("%s and %s were edited in place, and the state has no other copy: their partitions run again",
+		s.UI.Notef("%s and %s were edited or made unreadable, and the state has no other copy: their partitions run again",
 			phrase.Escape(edited[0]), phrase.Count(len(edited)-1, "other output"))
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -18,11 +19,15 @@ import (
 )
 
 // maxBound limits the mounts of one tree. Each needs a descriptor, and space among the arguments of a process.
-var maxBound = sync.OnceValue(func() int64 {
+func maxBound() int64 {
 	const lowest, highest, treesPerProcess = 256, 2048, 64
-	var files unix.Rlimit
-	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // then the lowest limit holds
-	return int64(min(max(files.Cur/treesPerProcess, lowest), highest))
+	return min(max(descriptorLimit()/treesPerProcess, lowest), highest)
+}
+
+var descriptorLimit = sync.OnceValue(func() int64 {
+	files := unix.Rlimit{Cur: 1024}
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // then the usual one holds
+	return int64(min(files.Cur, math.MaxInt32))
 })
 
 // A tree with [Stager.SparesChangeTimes] copies at most so much instead of linking it.
@@ -147,6 +152,6 @@ func (t *Tree) Close() {
 		_ = b.file.Close() // only read
 	}
 	for _, f := range t.stored {
-		_ = f.Close() // likewise
+		f.release()
 	}
 }

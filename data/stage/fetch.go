@@ -88,6 +88,7 @@ func (l *layout) fetchEntries(input *inputDir, entries []sheaf.Entry) error {
 
 func (l *layout) fetch(all []fetchRequest) error {
 	got := make([]fetchedFile, len(all))
+	l.storedSlots = make(chan struct{}, maxStoredFetches)
 	g, ctx := errgroup.WithContext(l.ctx)
 	g.SetLimit(fetchConcurrency)
 	for i, req := range all {

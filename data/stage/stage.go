@@ -246,6 +246,7 @@ type layout struct {
 	hostDir      string // the directory of this host that hostDirFD is open for
 	hostDirFD    int
 	fetched      map[string]fetchedFile // fetched files that are not staged yet, by path in the tree
+	storedSlots  chan struct{}          // a semaphore
 	storedFiles  atomic.Int64           // counts their temporary names
 
 	mounts                *mountBudget

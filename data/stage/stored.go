@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -37,15 +38,30 @@ func openStored(ctx context.Context, source Source, rel, identity string) *intac
 type storedFile struct {
 	*intact.File
 	host string
+	once sync.Once
+}
+
+// heldFiles counts them. Each needs a descriptor, and another while a driver in this process mounts it.
+var heldFiles atomic.Int64
+
+func maxHeld() int64 { return descriptorLimit() / 8 }
+
+func (f *storedFile) release() {
+	f.once.Do(func() {
+		_ = f.Close() // only read
+		heldFiles.Add(-1)
+	})
 }
 
 // holdStored keeps the attributes of a verified file until it is closed, and finds its name. It returns nil if it cannot be mounted.
 func holdStored(ctx context.Context, f *intact.File) *storedFile {
 	host, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(int(f.Fd())))
-	if err != nil || f.Mode&0o444 != 0o444 || !f.Mount(ctx) { // the task may have another user
+	isReadable := f.Mode&0o444 == 0o444 // the task may have another user
+	if heldFiles.Add(1) > maxHeld() || err != nil || !isReadable || !f.Mount(ctx) {
+		heldFiles.Add(-1)
 		return nil
 	}
-	return &storedFile{f, host}
+	return &storedFile{File: f, host: host}
 }
 
 // errNeedsCache is returned for a stored file that has to be fetched like any other.
@@ -102,8 +118,13 @@ func canClone(f *intact.File, dst *os.File) bool {
 	return unix.IoctlFileClone(int(dst.Fd()), int(f.Fd())) == nil && dst.Truncate(0) == nil
 }
 
+// maxStoredFetches is the number of stored files that one shard verifies or copies concurrently.
+const maxStoredFetches = 8
+
 // fetchStored provides a stored file under a temporary name in the tree. It may be called concurrently.
 func (l *layout) fetchStored(ctx context.Context, req fetchRequest) (fetchedFile, error) {
+	l.storedSlots <- struct{}{}
+	defer func() { <-l.storedSlots }()
 	f := openStored(ctx, req.input.in.Source, req.rel, req.identity)
 	if f == nil {
 		return fetchedFile{}, errNeedsCache
@@ -118,7 +139,7 @@ func (l *layout) fetchStored(ctx context.Context, req fetchRequest) (fetchedFile
 	fetched := fetchedFile{host: host, isOwn: true, mounted: mounted, release: func() {
 		_ = os.Remove(host) // the tree is removed in any case
 		if mounted != nil {
-			_ = mounted.Close() // only read
+			mounted.release()
 		}
 	}}
 	if err = cmp.Or(err, dst.Close()); err == nil {

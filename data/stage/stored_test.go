@@ -141,3 +141,21 @@ func TestLostStoredFile(t *testing.T) {
 		}
 	}
 }
+
+// TestHeldFilesAreLimited: each tree had a limit, but eight of them together used up the descriptors of the process.
+func TestHeldFilesAreLimited(t *testing.T) {
+	s, stager := newFakeStore(t, intact.LargeSize), Stager{BindFrom: intact.LargeSize}
+	heldFiles.Add(maxHeld())
+	tree, err := s.stage(t, stager)
+	heldFiles.Add(-maxHeld())
+	if err != nil || len(tree.stored) > 0 {
+		t.Fatalf("got %+v and %v, want a file that needs no descriptor", tree, err)
+	}
+	if tree, err = s.stage(t, stager); err != nil {
+		t.Fatal(err)
+	}
+	tree.Close()
+	if tree.Close(); heldFiles.Load() != 0 {
+		t.Errorf("got %d held files, want none", heldFiles.Load())
+	}
+}

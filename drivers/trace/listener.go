@@ -4,11 +4,10 @@ import (
 	"errors"
 	"os"
 	"runtime"
+	"sync"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/sheaf-run/agent/internal/fsuser"
 )
 
 // isNotified reports whether a call waits for a listener, if its filter has one. Only a ptrace stop at execve can tie a task to its tracer.
@@ -52,10 +51,41 @@ func takeListener(process, fd int) (int, error) {
 type listener struct {
 	fd, tid int
 	done    chan struct{}
+
+	mu       sync.Mutex
+	answered map[int]request // the last call of each thread
+}
+
+// request is a system call with its arguments.
+type request struct {
+	number uint32
+	args   [6]uint64
+}
+
+func (l *listener) noteAnswer(pid int, r request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.answered[pid] = r
+}
+
+// mayHaveAnswered is false for a call that has certainly not got past the listener.
+func (l *listener) mayHaveAnswered(pid int, r request) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.answered[pid] == r
+}
+
+// forget drops a thread that has exited. l may be nil.
+func (l *listener) forget(pid int) {
+	if l != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.answered, pid)
+	}
 }
 
 func (w *watcher) startListener(fd int) *listener {
-	l, started := &listener{fd: fd, done: make(chan struct{})}, make(chan struct{})
+	l, started := &listener{fd: fd, done: make(chan struct{}), answered: map[int]request{}}, make(chan struct{})
 	go func() {
 		defer close(l.done)
 		runtime.LockOSThread() // for stop
@@ -86,6 +116,7 @@ func (l *listener) serve(w *watcher) {
 		}
 		if pid := int(n.pid); pid != w.parent {
 			w.record(tracee{pid, &w.buf, hasDied}, n.number, n.args, nil)
+			l.noteAnswer(pid, request{n.number, n.args})
 		}
 		r := response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 		// That fails if it was killed meanwhile.
@@ -111,66 +142,4 @@ func (l *listener) stop() {
 	}
 	<-l.done
 	_ = unix.Close(l.fd)
-}
-
-// hideInterruption has a call restart that a signal has interrupted while it waited for the listener. It would fail with EINTR, which
-// programs do not expect from it. The tracee is stopped for that signal.
-func (w *watcher) hideInterruption(pid int) {
-	var regs unix.PtraceRegs
-	if unix.PtraceGetRegs(pid, &regs) != nil || !wasInterrupted(&regs) {
-		return
-	}
-	if number, args := decodeRegisters(&regs); isNotified(number) && isNativeCall(pid) && !w.mayBlock(pid, number, args) {
-		forceRestart(&regs)
-		_ = unix.PtraceSetRegs(pid, &regs) // fails if it was killed meanwhile
-	}
-}
-
-// isNativeCall is false for a call with the numbers of a 32-bit program.
-func isNativeCall(pid int) bool {
-	var info struct{ _, arch uint32 } // the beginning of struct ptrace_syscall_info
-	_, _, errno := unix.RawSyscall6(unix.SYS_PTRACE, unix.PTRACE_GET_SYSCALL_INFO, uintptr(pid), unsafe.Sizeof(info),
-		uintptr(unsafe.Pointer(&info)), 0, 0)
-	return errno == 0 && info.arch == nativeArch
-}
-
-// memoryDevices is the major number of /dev/null, /dev/zero and the like.
-const memoryDevices = 1
-
-// mayBlock reports whether a call opens a named FIFO or a device, so that the signal may be meant to end it.
-func (w *watcher) mayBlock(pid int, number uint32, args [6]uint64) (blocks bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	decode := openers[number]
-	if decode == nil || w.task == nil {
-		return false
-	}
-	c := call{tracee{pid: pid, buf: &w.buf}, args, w.task}
-	n, flags := decode(c)
-	if n.path == "" || flags&(unix.O_NONBLOCK|unix.O_PATH) != 0 {
-		return false
-	}
-	root, err := unix.Open(c.procPath("root"), unix.O_PATH|unix.O_CLOEXEC, 0) // it may have other mounts than the tracer
-	if err != nil {
-		return false
-	}
-	defer func() { _ = unix.Close(root) }()
-	_ = fsuser.Do(w.user, func() error { // after an error the call fails too
-		fd, err := unix.Openat2(root, n.path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
-		if err != nil {
-			return err
-		}
-		var st unix.Stat_t
-		err = unix.Fstat(fd, &st)
-		switch st.Mode & unix.S_IFMT {
-		case unix.S_IFIFO:
-			blocks = flags&unix.O_ACCMODE != unix.O_RDWR
-		case unix.S_IFCHR:
-			blocks = unix.Major(st.Rdev) != memoryDevices
-		case unix.S_IFBLK:
-			blocks = true
-		}
-		return errors.Join(err, unix.Close(fd))
-	})
-	return blocks
 }

@@ -44,7 +44,7 @@ func compile(source string) string {
 const storm = `void tick(int signal) {}
 int main(void) {
 	struct stat st;
-	int failures = 0;
+	int failures = 0, peer = open("fifo", O_RDWR);
 	sigaction(SIGALRM, &(struct sigaction){.sa_handler = tick}, 0);
 	setitimer(ITIMER_REAL, &(struct itimerval){{0, 200}, {0, 200}}, 0);
 	for (int i = 0; i < 3000; i++) {
@@ -52,7 +52,7 @@ int main(void) {
 		failures += close(open("a", O_RDONLY)) != 0;
 		failures += close(open("/dev/null", O_WRONLY)) != 0;
 		failures += close(open("fifo", O_RDONLY | O_NONBLOCK)) != 0;
-		failures += close(open("fifo", O_RDWR)) != 0;
+		failures += close(open("fifo", O_WRONLY)) != 0;
 		failures += mkdir("new", 0777) != 0 || rename("new", "newer") != 0 || rmdir("newer") != 0;
 	}
 	setitimer(ITIMER_REAL, &(struct itimerval){0}, 0);
@@ -107,11 +107,16 @@ int main(void) {
 	TRY(openat(open("d", O_PATH), "../link", O_WRONLY));
 	TRY(creat("fifo", 0666));
 	TRY(syscall(437, AT_FDCWD, "fifo", how, sizeof how));
+	dup2(open("fifo", O_RDONLY | O_NONBLOCK), 0);
+	TRY(open("/dev/stdin", O_RDONLY));
+	TRY(open("/dev/fd/0", O_RDONLY));
+	prctl(PR_SET_DUMPABLE, 0); // without root, the tracer can no longer read its paths
+	TRY(open("fifo", O_RDONLY));
 }`
 	bothWays(t, func(t *testing.T) {
 		s := newSlot(t, "mkdir d; mkfifo fifo; ln -s $PWD/fifo link"+compile("#define O_PATH 010000000\n"+source))
-		if output, _, _ := s.run("timeout -s KILL 60 ./prog", Ending{}); output != "1 1 1 1 <nil>" {
-			t.Errorf("got %q, want four calls that fail with EINTR", output)
+		if output, _, _ := s.run("timeout -s KILL 20 ./prog", Ending{}); output != "1 1 1 1 1 1 1 <nil>" {
+			t.Errorf("got %q, want seven calls that fail with EINTR", output)
 		}
 	})
 }

@@ -63,6 +63,9 @@ func (w *watcher) watch() {
 		} else if e.pid, err = unix.Wait4(-1, &e.status, unix.WALL|unix.WNOTHREAD, nil); errors.Is(err, unix.ECHILD) {
 			return
 		}
+		if err == nil && !e.status.Stopped() {
+			w.listener.Load().forget(e.pid)
+		}
 		if err == nil && !w.noteLeakCheck(e) && e.status.Stopped() {
 			w.handleStop(e)
 		}

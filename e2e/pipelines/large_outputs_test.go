@@ -82,6 +82,10 @@ func TestLargeOutputs(t *testing.T) {
 		"the state is deleted":             {`r; rm -r "$XDG_STATE_HOME"; right`, firstRun},
 		"an edit is reported": {"r; patch o/one/a/x E; r; grep -c 'a/x was edited' err; right; head -c1 $(find o -path '*kept*' -name x)",
 			firstRun + "(one-x) 1 E"},
+		"an edit during a run is handled once": {`echo "if [[ \$f == */z ]] && mkdir ~/.cache/once; then printf E 1<>'$PWD/o/two/b/y'; fi" \
+			>~/.cache/hook; r; echo z >in/z; r; r >/dev/null; right; exits 1 grep 'was edited' err`, firstRun + "(one-z two-y two-z)"},
+		"outputs of deleted runs are not read": {`r; echo v >in/x; echo w >in/y; r; mb r; read -r read written <mb; ((read < 9))`,
+			firstRun + firstRun},
 		"a plan knows of an edit": {"r; patch o/two/b/y E; agent run -dry-run j.hcl 2>&1 | grep -c 'b/y was edited'; r; right",
 			firstRun + "1 (two-y)"},
 		"an edit without its note": {`r; find "$XDG_STATE_HOME" -name linked.jsonl -delete; patch o/one/a/x E; r; right`, firstRun + "(one-x)"},
