@@ -275,7 +275,8 @@ func (x *result) read(ctx context.Context, loc location, want fileRange) (io.Rea
 
 func (loc location) request(want fileRange) *wire.ReadFileRequest {
 	return &wire.ReadFileRequest{Run: string(loc.run), Partition: uint32(loc.partition), Attempt: loc.attempt, Output: want.file.Output,
-		Path: []byte(cmp.Or(want.part.Path, want.file.Path)), Offset: uint64(want.offset), Length: uint64(want.length), Verify: want.verifies}
+		Path: []byte(cmp.Or(want.part.Path, want.file.Path)), Offset: uint64(want.offset), Length: uint64(want.length),
+		Verify: want.verifies}
 }
 
 type pieceStream = grpc.ServerStreamingClient[wire.FilePiece]

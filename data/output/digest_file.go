@@ -32,7 +32,8 @@ type digester struct {
 
 var digesters = sync.Pool{New: func() any { return &digester{hash: sha256.New()} }}
 
-// digestFile completes the entry of an open file, and closes that. Package intact learns the digest, so that no task waits for another read.
+// digestFile completes the entry of an open file, and closes that. Package intact learns the digest, so that no task waits for a
+// second read.
 func digestFile(ctx context.Context, fd int, dir Dir, f *sheaf.File) error {
 	d, _ := digesters.Get().(*digester)
 	defer digesters.Put(d)

@@ -51,8 +51,8 @@ func (s *fakeStore) OpenStored(context.Context, string, string) *intact.File {
 
 func (s *fakeStore) stage(t *testing.T, stager Stager) (*Tree, error) {
 	atom := sheaf.Atom{Path: "/in/d/file", Input: "in", Identity: "etag:1"}
-	tree, err := stager.Stage(t.Context(), t.TempDir(), sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{atom}}, {Atoms: []sheaf.Atom{atom}}}},
-		[]Input{{Name: "in", Mount: "/in", Source: s}})
+	twice := sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{atom}}, {Atoms: []sheaf.Atom{atom}}}}
+	tree, err := stager.Stage(t.Context(), t.TempDir(), twice, []Input{{Name: "in", Mount: "/in", Source: s}})
 	t.Cleanup(tree.Close)
 	return tree, err
 }
@@ -97,7 +97,8 @@ func TestStoredFiles(t *testing.T) {
 				t.Errorf("got the mounts %v and the fetches %q, want mounts = %t and fetches = %t", m.Files, s.fetched, c.mounts, c.fetches)
 			}
 			content, _ := os.ReadFile(seen)
-			if info, _ := os.Stat(seen); !bytes.Equal(content, s.content) || !c.fetches && (info.Mode() != 0o644 || !info.ModTime().Equal(storedTime)) {
+			info, _ := os.Stat(seen)
+			if !bytes.Equal(content, s.content) || !c.fetches && (info.Mode() != 0o644 || !info.ModTime().Equal(storedTime)) {
 				t.Errorf("got %d bytes with %+v, want the file with its mode and time", len(content), info)
 			}
 			if info, _ := os.Stat(s.stored); inode.Of(info).Links != 1 {
@@ -136,7 +137,8 @@ func TestLostStoredFile(t *testing.T) {
 		if err := errors.Join(err, c.change(s)); err != nil {
 			t.Fatal(err)
 		}
-		if a, b := tree.LostStoredFile(false), tree.LostStoredFile(true); a != (isMounted && c.afterSuccess) || b != (isMounted && c.afterError) {
+		a, b := tree.LostStoredFile(false), tree.LostStoredFile(true)
+		if a != (isMounted && c.afterSuccess) || b != (isMounted && c.afterError) {
 			t.Errorf("%s: got %t after a success and %t after a failure, want %t and %t", name, a, b, c.afterSuccess, c.afterError)
 		}
 	}

@@ -256,7 +256,8 @@ func (t *slot) forkChild(e *execution, c *child, cfg *config, files *filesystem,
 		err = t.forkIsolated(e.start, c, attr, cfg, files.defaultEnv)
 		c.dir = files.hostDir
 	default:
-		if e.start.GetWorker() == nil && len(c.toLoad) == 0 && attr.Sys.Credential == nil { // the files must be those that the task would open
+		// The driver must find the files that the task would open.
+		if e.start.GetWorker() == nil && len(c.toLoad) == 0 && attr.Sys.Credential == nil {
 			c.scripts = &t.scripts
 		}
 		err = c.fork(e.start, cfg, d.shell(), files.defaultEnv, attr)

@@ -99,8 +99,8 @@ func (s *simpleCommand) findProgram(path string) bool {
 	return err == nil && (s.program == s.argv[0] || filepath.IsAbs(s.program) && s.program == filepath.Clean(s.program))
 }
 
-// addFile accepts only /dev/null, and a regular or missing file below the working directory. Any other path might mean something else to the
-// driver than to its task, as /dev/stdout does. And opening a FIFO would wake its peer.
+// addFile accepts only /dev/null, and a regular or missing file below the working directory. Any other path might mean something else to
+// the driver than to its task, as /dev/stdout does. And opening a FIFO would wake its peer.
 func (s *simpleCommand) addFile(file stream) bool {
 	if file.Path != devNullPath {
 		isVirtual := slices.ContainsFunc([]string{"/proc", "/sys", "/dev"}, func(dir string) bool { return sheaf.PathWithin(s.dir, dir) })

@@ -74,8 +74,8 @@ func (c simpleCase) run(t *testing.T, top string, args []string, scripts *script
 		defer f.Close()
 		attr.Files = append(attr.Files, f.Fd())
 	}
-	env := []string{"TOP=" + top, "HOME=" + top, "PATH=/nonexistent:" + top + "/work/bin:/usr/bin:/bin", "SHEAF_VALUE_1=a", "SHEAF_VALUE_2=",
-		"SHEAF_VALUE_3=x  * $(y)", "SHEAF_VALUE_4=" + top + "/work/a"}
+	env := []string{"TOP=" + top, "HOME=" + top, "PATH=/nonexistent:" + top + "/work/bin:/usr/bin:/bin", "SHEAF_VALUE_1=a",
+		"SHEAF_VALUE_2=", "SHEAF_VALUE_3=x  * $(y)", "SHEAF_VALUE_4=" + top + "/work/a"}
 	for _, v := range c.env {
 		env = override(env, []string{strings.ReplaceAll(v, "TOP", top)})
 	}
@@ -112,7 +112,8 @@ func TestSimpleCommandsAreAsInBash(t *testing.T) {
 		{script: `missing >old`, needBash: true}, {script: `data`, needBash: true}, {script: `show "$SHEAF_VALUE_9"`, needBash: true},
 		{script: `show <old >old`, needBash: true}, {script: `show >d`, needBash: true}, {script: `show >"$SHEAF_VALUE_2"`, needBash: true},
 		{script: `show >link`, needBash: true}, {script: `show >dirlink/new`, needBash: true}, {script: `show >fifo`, needBash: true},
-		{script: `show <../outside`, needBash: true}, {script: `show >d/../new`, needBash: true}, {script: `show >/dev/stderr`, needBash: true},
+		{script: `show <../outside`, needBash: true}, {script: `show >d/../new`, needBash: true},
+		{script: `show >/dev/stderr`, needBash: true},
 		{script: `wc -l </proc/self/environ`, needBash: true}, {script: `wc -l <version`, dir: "../../../../../../../proc", needBash: true},
 		{script: `setsid show >new`, needBash: true},
 	}

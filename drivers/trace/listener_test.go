@@ -37,7 +37,8 @@ func kernelHasListeners() bool {
 // compile returns the commands that build ./prog from a program in C.
 func compile(source string) string {
 	const headers = "errno fcntl signal stdio stdlib unistd sys/stat sys/time sys/syscall sys/prctl linux/seccomp linux/filter"
-	return "; gcc -w -xc - -o prog <<'END'\n#include <" + strings.Join(strings.Fields(headers), ".h>\n#include <") + ".h>\n" + source + "\nEND"
+	includes := "#include <" + strings.Join(strings.Fields(headers), ".h>\n#include <") + ".h>\n"
+	return "; gcc -w -xc - -o prog <<'END'\n" + includes + source + "\nEND"
 }
 
 // storm makes calls under a timer whose handler does not restart them.
@@ -157,7 +158,8 @@ func TestRefusedListener(t *testing.T) {
 	s := newSlot(t, ":"+compile(source))
 	for name, arguments := range map[string]string{"another listener": fmt.Sprint(-1, " ", unix.SECCOMP_FILTER_FLAG_NEW_LISTENER),
 		"no pidfd_getfd": fmt.Sprint(unix.SYS_PIDFD_GETFD, " ", 0)} {
-		line := fmt.Sprintf("./prog %s %s -test.v -test.timeout 1m -test.run 'TestStampIsOfFirstUse$'", arguments, resolveLinks("/proc/self/exe"))
+		line := fmt.Sprintf("./prog %s %s -test.v -test.timeout 1m -test.run 'TestStampIsOfFirstUse$'", arguments,
+			resolveLinks("/proc/self/exe"))
 		if out, err := s.command(line).CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
 			t.Errorf("%s: got %v, want a trace\n%s", name, err, out)
 		}

@@ -88,7 +88,8 @@ func TestLargeOutputs(t *testing.T) {
 			firstRun + firstRun},
 		"a plan knows of an edit": {"r; patch o/two/b/y E; agent run -dry-run j.hcl 2>&1 | grep -c 'b/y was edited'; r; right",
 			firstRun + "1 (two-y)"},
-		"an edit without its note": {`r; find "$XDG_STATE_HOME" -name linked.jsonl -delete; patch o/one/a/x E; r; right`, firstRun + "(one-x)"},
+		"an edit without its note": {`r; find "$XDG_STATE_HOME" -name linked.jsonl -delete; patch o/one/a/x E; r; right`,
+			firstRun + "(one-x)"},
 		"a task sees no chmod or touch": {`r; was=$(stat -c '%a %y' o/one/a/x); chmod 600 o/one/a/x; touch o/one/a/y
 			echo 'stat -c "%a %y" $f >b/seen-${f##*/}' >~/.cache/hook; r; [[ $(<o/two/b/seen-x) == "$was" ]]
 			[[ $(<o/two/b/seen-y) == "$(stat -c '%a %y' o/one/a/y)" ]]`, firstRun + "(two-x two-y)"},
@@ -97,8 +98,8 @@ func TestLargeOutputs(t *testing.T) {
 			(cd "$PWD"; printf x 1<>o/one/a/x); else cp \$f b/seen-\${f##*/}; fi 2>/dev/null
 END
 			r; right; cmp orig o/two/b/seen-x; ls o/two/b`, firstRun + "(two-x two-x two-y) seen-x seen-y x y"},
-		"a task cannot change its input": {`echo 'for try in "printf E 1<>$f" "truncate -s 1 $f" "chmod 0 $f" "touch $f" "rm $f" "ln $f b/l"; do
-			if eval "$try" 2>/dev/null; then exit 1; fi; done' >~/.cache/hook; r; right`, firstRun},
+		"a task cannot change its input": {`echo 'for try in "printf E 1<>$f" "truncate -s 1 $f" "chmod 0 $f" "touch $f" "rm $f" \
+			"ln $f b/l"; do if eval "$try" 2>/dev/null; then exit 1; fi; done' >~/.cache/hook; r; right`, firstRun},
 		"a kill between the link and the commit": {`agent run j.hcl; : >"$RAN"
 			exits 137 strace -fo /dev/null -P .ready.json -e inject=renameat,renameat2:signal=KILL ` + harness.Binary + ` run j.hcl -o o
 			patch "$(find o -name x -print -quit)" E; r | grep -c -e '(one-x)' -e '(two-x)'; right`, "1"},

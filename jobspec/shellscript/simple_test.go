@@ -21,12 +21,12 @@ var simpleScripts = []string{
 }
 
 var otherScripts = []string{
-	``, `>a`, `a=1 x`, `a=1`, `! x`, `x &`, `x | y`, `x; y`, "x\ny", `x && y`, `(x)`, `{ x; }`, `echo a`, `cd a`, `time x`, `>a time x`, `[ a ]`,
-	`%1`, `"x"`, `x *`, `x ?`, `x [a]`, `x {a,b}`, `x ~`, `x a=~`, `x a\ b`, `x "a\"b"`, "x a\\\nb", "x \"a\\\nb\"", "x a # c \\\n y", `x $'a'`,
-	`x $"a"`, `x $a`, `x "$a"`, `x "$1"`, `x "$@"`, `x "$(y)"`, "x \"`y`\"", `x "$((1))"`, `x <(y)`, `x $SHEAF_VALUE_1`, `x "${SHEAF_VALUE_1:-a}"`,
-	`x "${#SHEAF_VALUE_1}"`, `x "$SHEAF_VALUE_1x"`, `"$SHEAF_VALUE_1"`, `x "$sheaf_1"`, takesTwo + `x "$sheaf_3"`, `export ` + takesTwo + `x`,
-	`sheaf_1="${2}"; shift 1; x`, `x 3>a`, `x >&2`, `x 1>&1`, `x 2>&-`, `x &>a`, `x >|a`, `x <>a`, `x <<<a`, "x <<E\nE", `x {a}>b`, `x >1>a`,
-	"x a\r\n", "x\x00", "x \xff", `x "a`,
+	``, `>a`, `a=1 x`, `a=1`, `! x`, `x &`, `x | y`, `x; y`, "x\ny", `x && y`, `(x)`, `{ x; }`, `echo a`, `cd a`, `time x`,
+	`>a time x`, `[ a ]`, `%1`, `"x"`, `x *`, `x ?`, `x [a]`, `x {a,b}`, `x ~`, `x a=~`, `x a\ b`, `x "a\"b"`, "x a\\\nb",
+	"x \"a\\\nb\"", "x a # c \\\n y", `x $'a'`, `x $"a"`, `x $a`, `x "$a"`, `x "$1"`, `x "$@"`, `x "$(y)"`, "x \"`y`\"", `x "$((1))"`,
+	`x <(y)`, `x $SHEAF_VALUE_1`, `x "${SHEAF_VALUE_1:-a}"`, `x "${#SHEAF_VALUE_1}"`, `x "$SHEAF_VALUE_1x"`, `"$SHEAF_VALUE_1"`,
+	`x "$sheaf_1"`, takesTwo + `x "$sheaf_3"`, `export ` + takesTwo + `x`, `sheaf_1="${2}"; shift 1; x`, `x 3>a`, `x >&2`, `x 1>&1`,
+	`x 2>&-`, `x &>a`, `x >|a`, `x <>a`, `x <<<a`, "x <<E\nE", `x {a}>b`, `x >1>a`, "x a\r\n", "x\x00", "x \xff", `x "a`,
 }
 
 func TestParseSimple(t *testing.T) {
@@ -73,7 +73,8 @@ func FuzzSimple(f *testing.F) {
 			}) {
 				return
 			}
-			if files = append(files, filepath.Join(dir, name)); r.Kind == Read && os.WriteFile(filepath.Join(dir, name), nil, 0o644) != nil {
+			files = append(files, filepath.Join(dir, name))
+			if r.Kind == Read && os.WriteFile(filepath.Join(dir, name), nil, 0o644) != nil {
 				return
 			}
 		}

@@ -129,8 +129,8 @@ func (r *everydayRun) addIOBytes(ctx context.Context, row everydayRow) error {
 		used[i] = ioBytes{after.read - before.read, after.written - before.written}
 	}
 	add := func(kind string, own, peer int64, goal float64) {
-		r.add(Figure{Key: row.key + "." + kind, Name: row.name + ", bytes " + kind, Value: float64(own) / float64(peer), Unit: "x", Target: goal,
-			AtMost: true, Detail: fmt.Sprintf("%.1f MB, and %.1f MB for the peer", float64(own)/1e6, float64(peer)/1e6)})
+		r.add(Figure{Key: row.key + "." + kind, Name: row.name + ", bytes " + kind, Value: float64(own) / float64(peer), Unit: "x",
+			Target: goal, AtMost: true, Detail: fmt.Sprintf("%.1f MB, and %.1f MB for the peer", float64(own)/1e6, float64(peer)/1e6)})
 	}
 	add("read", used[0].read, used[1].read, 0)
 	add("written", used[0].written, used[1].written, row.writesGoal)
