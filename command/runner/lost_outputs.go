@@ -25,7 +25,7 @@ var errLostOutputs = errors.New("outputs are lost")
 
 // dropEditedOutputs keeps the jobs from reusing a large output that the user has edited in -o, which has no other copy.
 func (s *session) dropEditedOutputs(ctx context.Context) error {
-	if !s.On.Local || !s.keepsRuns() {
+	if !s.hasLocalOutputs() || !s.keepsRuns() {
 		return nil
 	}
 	edited, err := s.conn.Agent().Outputs.DropEdited(ctx)

@@ -158,10 +158,12 @@ func (s *session) watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 	}
 }
 
+func (s *session) hasLocalOutputs() bool { return s.On.Local && s.conn.Agent().Outputs != nil }
+
 // downloader reads the files of a local agent directly. It takes those that the agent will not need again.
 func (s *session) downloader() *download.Downloader {
 	d := &download.Downloader{UI: s.UI, Conn: s.Conn, Client: s.conn.Client()}
-	if s.On.Local {
+	if s.hasLocalOutputs() {
 		d.Local, d.KeepsLocal = s.conn.Agent().Outputs, s.keepsRuns() || !s.pipeline.IsSingle
 	}
 	return d

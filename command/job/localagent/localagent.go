@@ -73,8 +73,8 @@ type Grants = agent.Grants
 type Agent struct {
 	Client  *api.Client
 	Address string // of its API
-	// Outputs gives direct access to the committed outputs.
-	Outputs agent.LocalOutputs
+	// Outputs, if set, gives direct access to the committed outputs.
+	Outputs *agent.LocalOutputs
 	// ServePipe and ServeTransient accept transient clients; see [agent.Agent]. Client creates their tokens.
 	ServePipe      func(ctx context.Context, pipe io.ReadWriteCloser, token string, leave <-chan struct{}) error
 	ServeTransient func(context.Context, net.Listener) error
@@ -212,7 +212,7 @@ func useAgent(ctx context.Context, a *agent.Agent, job *sheaf.Job, opts Options,
 	local := &Agent{
 		Client:         client,
 		Address:        a.HTTPAddress(),
-		Outputs:        a.LocalOutputs(),
+		Outputs:        new(a.LocalOutputs()),
 		ServePipe:      a.ServePipe,
 		ServeTransient: a.ServeTransient,
 		Checkpoints:    a.Checkpoints,
