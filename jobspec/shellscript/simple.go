@@ -89,7 +89,7 @@ func ParseSimple(script string) *Simple {
 	if call == nil || stmt.Negated || stmt.Background || stmt.Coprocess || len(call.Assigns) > 0 || len(call.Args) == 0 {
 		return nil
 	}
-	if name := call.Args[0].Lit(); name == "" || name[0] == '%' || strings.Contains(name, "=") || slices.Contains(ownWords, name) {
+	if name := call.Args[0].Lit(); !isProgramName(name) {
 		return nil
 	}
 	p := simpleParser{source: body, arguments: s.Arguments, isSimple: true}
@@ -103,6 +103,11 @@ func ParseSimple(script string) *Simple {
 		return nil
 	}
 	return s
+}
+
+// isProgramName is false for a word that bash may take for a job, an assignment, a command of its own, or one of its options.
+func isProgramName(word string) bool {
+	return word != "" && !strings.ContainsAny(word[:1], "%+-") && !strings.Contains(word, "=") && !slices.Contains(ownWords, word)
 }
 
 // simpleParser converts the parts of a command.

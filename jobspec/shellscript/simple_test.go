@@ -21,6 +21,7 @@ var simpleScripts = []string{
 }
 
 var otherScripts = []string{
+	`+`, `-x`,
 	``, `>a`, `a=1 x`, `a=1`, `! x`, `x &`, `x | y`, `x; y`, "x\ny", `x && y`, `(x)`, `{ x; }`, `echo a`, `cd a`, `time x`,
 	`>a time x`, `[ a ]`, `%1`, `"x"`, `x *`, `x ?`, `x [a]`, `x {a,b}`, `x ~`, `x a=~`, `x a\ b`, `x "a\"b"`, "x a\\\nb",
 	"x \"a\\\nb\"", "x a # c \\\n y", `x $'a'`, `x $"a"`, `x $a`, `x "$a"`, `x "$1"`, `x "$@"`, `x "$(y)"`, "x \"`y`\"", `x "$((1))"`,
