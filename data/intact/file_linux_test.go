@@ -13,27 +13,27 @@ import (
 
 var committed = time.Date(2020, 1, 2, 3, 4, 5, 6, time.UTC)
 
-// stored is a large file whose digest is known.
-type stored struct {
+// fixture is a large file whose digest is known.
+type fixture struct {
 	t       *testing.T
 	path    string
 	content []byte
 }
 
-func newStored(t *testing.T, mode os.FileMode) stored {
-	s := stored{t, filepath.Join(t.TempDir(), "file"), bytes.Repeat([]byte("12345678"), LargeSize/8)}
+func newFixture(t *testing.T, mode os.FileMode) fixture {
+	s := fixture{t, filepath.Join(t.TempDir(), "file"), bytes.Repeat([]byte("12345678"), LargeSize/8)}
 	s.check(errors.Join(os.WriteFile(s.path, s.content, 0o600), os.Chmod(s.path, mode), os.Chtimes(s.path, committed, committed)))
 	return s
 }
 
-func (s stored) check(err error) {
+func (s fixture) check(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s stored) open() *File {
+func (s fixture) open() *File {
 	f, err := os.Open(s.path)
 	s.check(err)
 	sum := sha256.Sum256(s.content)
@@ -42,21 +42,21 @@ func (s stored) open() *File {
 	return file
 }
 
-func (s stored) verified() *File {
+func (s fixture) verified() *File {
 	f := s.open()
 	s.check(f.Verify(s.t.Context()))
 	return f
 }
 
 // write replaces the first byte, and keeps the time.
-func (s stored) write(b byte) {
+func (s fixture) write(b byte) {
 	f, err := os.OpenFile(s.path, os.O_WRONLY, 0)
 	s.check(err)
 	_, err = f.Write([]byte{b})
 	s.check(errors.Join(err, f.Close(), os.Chtimes(s.path, committed, committed)))
 }
 
-func (s stored) copy() ([]byte, error) {
+func (s fixture) copy() ([]byte, error) {
 	dst, err := os.Create(filepath.Join(s.t.TempDir(), "copy"))
 	s.check(err)
 	defer dst.Close()
@@ -67,7 +67,7 @@ func (s stored) copy() ([]byte, error) {
 }
 
 func TestTrustEndsWithAnyEdit(t *testing.T) {
-	s := newStored(t, 0o644)
+	s := newFixture(t, 0o644)
 	if s.open().findKey() {
 		t.Error("got trust in a file that nobody has read, want none")
 	}
@@ -88,17 +88,17 @@ func TestTrustEndsWithAnyEdit(t *testing.T) {
 }
 
 func TestCopies(t *testing.T) {
-	for name, change := range map[string]func(*stored){
-		"unknown": func(*stored) {},
-		"trusted": func(s *stored) { s.verified() },
-		"empty":   func(s *stored) { s.content = nil; s.check(os.Truncate(s.path, 0)) },
-		"with a hole at its end": func(s *stored) {
+	for name, change := range map[string]func(*fixture){
+		"unknown": func(*fixture) {},
+		"trusted": func(s *fixture) { s.verified() },
+		"empty":   func(s *fixture) { s.content = nil; s.check(os.Truncate(s.path, 0)) },
+		"with a hole at its end": func(s *fixture) {
 			s.content = append(s.content, make([]byte, LargeSize)...)
 			s.check(os.Truncate(s.path, 2*LargeSize))
 			s.verified()
 		},
 	} {
-		s := newStored(t, 0o644)
+		s := newFixture(t, 0o644)
 		change(&s)
 		if got, err := s.copy(); err != nil || !bytes.Equal(got, s.content) {
 			t.Errorf("%s: got %d bytes and %v, want the %d of the file", name, len(got), err, len(s.content))
@@ -108,19 +108,19 @@ func TestCopies(t *testing.T) {
 
 func TestAttributesOfSharedFilesStay(t *testing.T) {
 	for name, c := range map[string]struct {
-		share func(stored)
+		share func(fixture)
 		want  os.FileMode
 	}{
-		"alone":  {func(stored) {}, 0o644},
-		"linked": {func(s stored) { s.check(os.Link(s.path, s.path+".link")) }, 0o664},
-		"mounted": {func(s stored) {
+		"alone":  {func(fixture) {}, 0o644},
+		"linked": {func(s fixture) { s.check(os.Link(s.path, s.path+".link")) }, 0o664},
+		"mounted": {func(s fixture) {
 			f := s.verified()
 			if f.Mode = 0o664; !f.Mount(t.Context()) {
 				t.Error("got no mount of a file with the right attributes, want one")
 			}
 		}, 0o664},
 	} {
-		s := newStored(t, 0o664)
+		s := newFixture(t, 0o664)
 		c.share(s)
 		f := s.verified()
 		isMounted := f.Mount(t.Context())

@@ -17,8 +17,8 @@ import (
 )
 
 // simpleProject has the program show, which appends all that it can see to ../report.
-const simpleProject = `umask 022; rm -rf work report* outside streams; mkdir -p work/{bin,d} streams; cd work; echo input >a; echo old >old
-	echo secret >../outside; ln -s a link; ln -s d dirlink; ln -sfn work ../alias; mkfifo fifo; echo 'echo plain' >bin/plain
+const simpleProject = `umask 022; rm -rf task report* outside streams; mkdir -p task/{bin,d} streams; cd task; echo input >a; echo old >old
+	echo secret >../outside; ln -s a link; ln -s d dirlink; ln -sfn task ../alias; mkfifo fifo; echo 'echo plain' >bin/plain
 	echo '#!/nonexistent' >bin/broken; touch bin/data; cat >bin/show <<'END'
 #!/usr/bin/perl
 use Cwd; use Fcntl;
@@ -42,7 +42,7 @@ END
 type simpleCase struct {
 	script   string
 	env      []string
-	dir      string // below the top directory; "" for work
+	dir      string // below the top directory; "" for task
 	needBash bool
 }
 
@@ -59,12 +59,12 @@ func (c simpleCase) run(t *testing.T, top string, args []string, scripts *script
 		return string(out)
 	}
 	bash(simpleProject)
-	peer, err := os.OpenFile(top+"/work/fifo", os.O_RDWR, 0)
+	peer, err := os.OpenFile(top+"/task/fifo", os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer peer.Close()
-	child := &child{dir: filepath.Join(top, "work", c.dir), inPlace: true, scripts: scripts}
+	child := &child{dir: filepath.Join(top, "task", c.dir), inPlace: true, scripts: scripts}
 	attr := &syscall.ProcAttr{Dir: child.dir, Sys: &syscall.SysProcAttr{Setsid: true}}
 	for _, name := range []string{"in", "out", "err"} {
 		f, err := os.Create(top + "/streams/" + name)
@@ -74,8 +74,8 @@ func (c simpleCase) run(t *testing.T, top string, args []string, scripts *script
 		defer f.Close()
 		attr.Files = append(attr.Files, f.Fd())
 	}
-	env := []string{"TOP=" + top, "HOME=" + top, "PATH=/nonexistent:" + top + "/work/bin:/usr/bin:/bin", "SHEAF_VALUE_1=a",
-		"SHEAF_VALUE_2=", "SHEAF_VALUE_3=x  * $(y)", "SHEAF_VALUE_4=" + top + "/work/a"}
+	env := []string{"TOP=" + top, "HOME=" + top, "PATH=/nonexistent:" + top + "/task/bin:/usr/bin:/bin", "SHEAF_VALUE_1=a",
+		"SHEAF_VALUE_2=", "SHEAF_VALUE_3=x  * $(y)", "SHEAF_VALUE_4=" + top + "/task/a"}
 	for _, v := range c.env {
 		env = override(env, []string{strings.ReplaceAll(v, "TOP", top)})
 	}
@@ -90,8 +90,8 @@ func (c simpleCase) run(t *testing.T, top string, args []string, scripts *script
 	if _, err := syscall.Wait4(child.pid, &status, 0, nil); err != nil {
 		t.Fatal(err)
 	}
-	files := bash(`find work outside -printf '%p %y %m\n' | sort; touch report
-		tail -n +1 report outside streams/*; find work -type f -size -2 -print0 | sort -z | xargs -0 tail -n +1`)
+	files := bash(`find task outside -printf '%p %y %m\n' | sort; touch report
+		tail -n +1 report outside streams/*; find task -type f -size -2 -print0 | sort -z | xargs -0 tail -n +1`)
 	return fmt.Sprintf("status %#x\n%s", status, files), child.findSimple(args, attr) != nil
 }
 
@@ -117,16 +117,16 @@ func TestSimpleCommandsAreAsInBash(t *testing.T) {
 		{script: `wc -l </proc/self/environ`, needBash: true}, {script: `wc -l <version`, dir: "../../../../../../../proc", needBash: true},
 		{script: `setsid show >new`, needBash: true},
 	}
-	for _, v := range []string{"SHLVL=0", "SHLVL=3", "SHLVL=", "SHLVL=998", "PWD=TOP/alias", "PWD=/", "PWD=work", "OLDPWD=TOP",
+	for _, v := range []string{"SHLVL=0", "SHLVL=3", "SHLVL=", "SHLVL=998", "PWD=TOP/alias", "PWD=/", "PWD=task", "OLDPWD=TOP",
 		"OLDPWD=TOP/outside", "OLDPWD=", "PS1=a", "PS2=b", "PS3=c", "_=x", "a-b=c", "UID=7", "EUID=7", "HOSTNAME=h", "OSTYPE=o", "TERM=t",
-		"SHELL=/s", "CDPATH=/", "GLOBIGNORE=*", "TMOUT=1", "OPTARG=o", "REPLY=r", "ENV=TOP/work/bin/plain", "HISTFILE=h", "COLUMNS=x",
+		"SHELL=/s", "CDPATH=/", "GLOBIGNORE=*", "TMOUT=1", "OPTARG=o", "REPLY=r", "ENV=TOP/task/bin/plain", "HISTFILE=h", "COLUMNS=x",
 		"MAILCHECK=x", "HISTSIZE=x", "FUNCNEST=1", "BASH_FUNC_other%%=() {  :\n}", "LANG=C.UTF-8"} {
 		cases = append(cases, simpleCase{script: `show`, env: []string{v}}, simpleCase{script: `show >new`, env: []string{v}})
 	}
-	for _, v := range []string{"SHLVL=x", "SHLVL=-1", "SHLVL=999", "SSH_CLIENT=a", "SSH2_CLIENT=", "PWD=TOP/work/.", "OLDPWD=d", "IFS=:",
-		"BASH_ENV=TOP/work/bin/plain", "SHELLOPTS=xtrace", "POSIXLY_CORRECT=", "EXECIGNORE=*show", "PS4=a", "OPTIND=7", "sheaf_1=x",
-		"BASH_FUNC_show%%=() { echo function; }", "BASH_FUNC_set%%=() { echo set; }", "PATH=bin:/bin", "PATH=TOP/work/bin/:/bin",
-		"PATH=~/work/bin:/bin"} {
+	for _, v := range []string{"SHLVL=x", "SHLVL=-1", "SHLVL=999", "SSH_CLIENT=a", "SSH2_CLIENT=", "PWD=TOP/task/.", "OLDPWD=d", "IFS=:",
+		"BASH_ENV=TOP/task/bin/plain", "SHELLOPTS=xtrace", "POSIXLY_CORRECT=", "EXECIGNORE=*show", "PS4=a", "OPTIND=7", "sheaf_1=x",
+		"BASH_FUNC_show%%=() { echo function; }", "BASH_FUNC_set%%=() { echo set; }", "PATH=bin:/bin", "PATH=TOP/task/bin/:/bin",
+		"PATH=~/task/bin:/bin"} {
 		cases = append(cases, simpleCase{script: `show`, env: []string{v}, needBash: true})
 	}
 	for _, c := range cases {
