@@ -13,6 +13,9 @@ import (
 
 // decoder reads a jobspec. It records the position of each value, because the rules of [Check] report only JSON paths.
 type decoder struct {
+	workDir        string
+	givenVariables map[string]bool // those that a flag or the environment has set
+
 	file    string
 	dir     string
 	home    string
@@ -201,8 +204,9 @@ func (d *decoder) evalMarked(path string, e hclsyntax.Expression) (v cty.Value, 
 // evaluate reads HCL that [checkComplexity] has accepted. Its jobs, at most limit, are valid only if there are no diagnostics.
 func evaluate(src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, Diagnostics) {
 	d := &decoder{
-		file: src.Name, dir: src.Dir, home: src.Home, schemas: opts.Drivers,
-		sources: map[string][]byte{}, encodedSources: map[string]encodedSource{},
+		file: src.Name, dir: src.Dir, home: src.Home, workDir: string(opts.WorkDir), schemas: opts.Drivers,
+		givenVariables: map[string]bool{},
+		sources:        map[string][]byte{}, encodedSources: map[string]encodedSource{},
 		positions: map[string]hcl.Range{}, failedPaths: map[string]bool{}, sensitivePaths: map[string]bool{},
 	}
 	body, diags := d.parse(src.Name, src.Data)

@@ -92,6 +92,8 @@ var fieldDecisions = map[string]decision{
 	"Inputs.AllowEmpty":   {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Inputs.ByContent":    {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // filled in at submission
 	"Inputs.Files":        {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Where":        {level.Groups, inShards, filledIn, notInPoolKey, copied, printed},
+	"Inputs.Unless":       {level.Groups, inShards, filledIn, notInPoolKey, copied, printed},
 	"Inputs.Region":       {level.First, placement, verbatim, notInPoolKey, filtered, printed},
 
 	"Split.BasePath":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
@@ -120,6 +122,14 @@ var fieldDecisions = map[string]decision{
 	"Split.From.Columns":       {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // from the jobs upstream
 	"Split.From.Used":          {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted},
 	"Split.From.Filtered":      {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.From.Key":           {level.Groups, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.From.Pairs":         {level.Groups, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.From.HasItem":       {level.Groups, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.GroupAlso":          {level.Groups, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Comments":           {level.Groups, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Ties.Own":           {level.Groups, inShards, verbatim, notInPoolKey, copied, notPrinted}, // set by -limit
+	"Split.Ties.Other":         {level.Groups, inShards, verbatim, notInPoolKey, copied, notPrinted},
+	"Split.NamedBy":            {level.Groups, afterRun, verbatim, notInPoolKey, copied, notPrinted},
 	"Split.Sheet.Path":         {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted}, // printed with its input
 	"Split.Sheet.Columns":      {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted},
 	"Split.Sheet.Source":       {level.First, inShards, verbatim, notInPoolKey, copied, notPrinted},

@@ -11,7 +11,9 @@ import (
 func (b *block) input() sheaf.Input {
 	in := sheaf.Input{Name: b.label}
 	b.startTemplateArg("source", &in.Source)
+	b.givenPath("source", &in.Source)
 	b.pathArg("mount", &in.Mount)
+	in.Where, in.Unless = b.cells("where"), b.cells("unless")
 	var files []string
 	if b.templateListArg("files", &files); files != nil {
 		in.Files = &files
@@ -43,6 +45,7 @@ func (c *checker) inputs(j *sheaf.Job) {
 		}
 		c.latestInput(path, in)
 		c.rowFiles(path, j, in)
+		c.selection(path, j, in)
 		if !isLibraryMount(j, in.Mount) {
 			c.mountPath(path+".mount", "mount", in.Mount, "/input")
 		}
@@ -81,6 +84,8 @@ func (w *writer) input(in sheaf.Input) {
 	w.startTemplateArg("source", in.Source)
 	w.stringArg("mount", in.Mount, "")
 	w.templateListArg("files", in.FileList())
+	w.cells("where", in.Where)
+	w.cells("unless", in.Unless)
 	w.stringArg("region", in.Region, "")
 	w.boolArg("broadcast", in.Broadcast, false)
 	w.boolArg("upload", in.Upload, false)

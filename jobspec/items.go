@@ -119,7 +119,7 @@ func (c *checker) itemReference(path, name string) {
 	column, isColumn := sheaf.ReferredColumn(name)
 	tableUnread := s.HasRows() && len(s.Columns()) == 0 // the table is read later
 	if slices.Contains(known, name) || tableUnread && (isColumn || slices.Contains(sheaf.ItemReferences, name)) {
-		if s.Repeats(name) && !strings.HasSuffix(path, "]") {
+		if s.Repeats(name) && !strings.HasSuffix(path, "]") && (!isGroupValue(s, name) || !strings.HasPrefix(path, "task.env")) {
 			hint := `use it in an element of args, as in args = ["${` + hclReference(name) + `}"], which is then repeated for each`
 			if isColumn {
 				hint += "; ${" + hclReference(sheaf.FirstReference(column)) + "} is the value of the first row"

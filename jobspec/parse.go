@@ -27,6 +27,8 @@ type Options struct {
 	Vars     map[string]string // -var NAME=VALUE; override files and environment
 	VarFiles []Source          // -var-file, the last one wins; lines of NAME = VALUE
 	Env      []string          // NAME=VALUE, from os.Environ; only SHEAF_VAR_x is used
+	// WorkDir, if it is set, is where a relative path from Vars or Env may start. It is bytes, because JSON carries it.
+	WorkDir []byte
 
 	// Drivers has the config schemas of the known drivers, by name. If it is nil, drivers and their configs are not
 	// checked.

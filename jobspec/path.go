@@ -70,8 +70,11 @@ func (c *checker) overlap(job *sheaf.Job) {
 			mounts = append(mounts, p)
 		}
 	}
+	mounted := job.MountedInputs()
 	for i, in := range job.Inputs {
-		add(mountPoint{fmt.Sprintf("inputs[%d].mount", i), "input " + quoted(in.Name), in.Mount})
+		if slices.Contains(mounted, in) {
+			add(mountPoint{fmt.Sprintf("inputs[%d].mount", i), "input " + quoted(in.Name), in.Mount})
+		}
 	}
 	for i, out := range job.Outputs {
 		add(mountPoint{fmt.Sprintf("outputs[%d].path", i), "output " + quoted(out.Name), out.Path})

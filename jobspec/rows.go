@@ -29,6 +29,7 @@ func (b *block) rows(s *sheaf.Split) {
 		if scheme(file) == "job" {
 			b.sheet(s, file)
 		} else {
+			b.givenPath("rows", &file)
 			s.Rows = &sheaf.Rows{File: file}
 		}
 		return
@@ -52,6 +53,14 @@ func (b *block) rows(s *sheaf.Split) {
 	}
 	if len(table.Values) == 0 {
 		b.reportArg("rows", "rows has no rows", "", rowsHint)
+	}
+}
+
+// comments reads what the rows that begin with # are.
+func (b *block) comments(s *sheaf.Split) {
+	var drops bool
+	if b.boolArg("comments", &drops); b.isSet(b.field("comments")) {
+		s.Comments = &drops
 	}
 }
 
@@ -128,6 +137,9 @@ func decodeRow(table *sheaf.Rows, v cty.Value) (row []string, invalid string) {
 // rows checks the parts of a split's table that are present: a file may not have been read yet, and servers store the values separately.
 func (c *checker) rows(s *sheaf.Split) {
 	t := s.Rows
+	if s.Comments != nil && t == nil && s.Sheet == nil {
+		c.fail("split.comments", "comments applies only to a table", "", `add rows = "samples.csv", or leave it out`)
+	}
 	if t == nil {
 		return
 	}

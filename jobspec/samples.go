@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zclconf/go-cty/cty"
-
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -36,15 +34,8 @@ func (c *checker) rowFiles(path string, j *sheaf.Job, in sheaf.Input) {
 
 // from reads the inputs whose jobs give a split its partitions: one name, or a list.
 func (b *block) from(s *sheaf.Split) {
-	v, ok := b.stringValue("from")
-	if !ok {
-		return
-	}
-	s.From = &sheaf.From{}
-	if name, _ := asString(v); v.Type() == cty.String {
-		s.From.Inputs = []string{name}
-	} else {
-		b.stringListArg("from", &s.From.Inputs)
+	if names := b.stringOrList("from"); names != nil {
+		s.From = &sheaf.From{Inputs: names}
 	}
 }
 
@@ -70,8 +61,10 @@ func (c *checker) from(j *sheaf.Job) {
 				`name an input with source = "job://JOB/OUTPUT"`)
 		}
 	}
-	for _, name := range f.Inputs {
-		if !slices.Contains(names, name) {
+	for i, name := range f.Inputs {
+		if slices.Index(f.Inputs, name) < i {
+			c.fail(field, "from names input "+quoted(name)+" twice", "", "keep one")
+		} else if !slices.Contains(names, name) {
 			c.fail(field, "the job has no input "+quoted(name), "", didYouMean(name, names))
 		}
 	}
@@ -88,7 +81,7 @@ func Upstream(job *sheaf.Job, all []*sheaf.Job) (upstream []*sheaf.Job) {
 	return upstream
 }
 
-// FirstStage returns the job whose split makes the partitions of a job: that job itself, unless it is downstream of others.
+// FirstStage returns the job whose split makes the first rows of a job: that job itself, unless it is downstream of others.
 func FirstStage(job *sheaf.Job, all []*sheaf.Job) *sheaf.Job {
 	if upstream := Upstream(job, all); len(upstream) > 0 {
 		return FirstStage(upstream[0], all)
@@ -111,14 +104,14 @@ func (s *jobSorter) checkUpstream(b jobBlock) {
 			fail("add its job block to the file, or split the input with a glob", "from needs job %s in the same file", quoted(name))
 		case !slices.ContainsFunc(up.Outputs, func(o sheaf.Output) bool { return o.Name == output }):
 			fail("read it without from", "output %s of job %s is that of a reduce, which has no partitions", quoted(output), quoted(name))
-		case up.Type == sheaf.JobOps || up.Split.HasRows() && up.Split.Batched():
+		case up.Type == sheaf.JobOps || up.Split.HasRows() && up.Split.Batched() && up.Split.GroupBy == "":
 			fail("split the input with a glob", "from cannot follow job %s: it has batches of rows, or runs on all nodes", quoted(name))
 		case b.Multiregion != nil && len(first.InputsIn("")) < len(first.Inputs):
 			fail("leave out multiregion", "the names of the files of job %s would leave their regions", quoted(first.Name))
 		case up.Publish != nil && up.Publish.Direct:
 			fail("leave out direct", "from cannot follow job %s, which keeps its outputs only in a bucket", quoted(name))
 		case FirstStage(up.Job, s.sorted) != first:
-			fail("read one of them without from, or let one follow the other", "jobs %s and %s have different partitions",
+			fail("read one of them without from, or let one follow the other", "jobs %s and %s have different rows",
 				quoted(first.Name), quoted(FirstStage(up.Job, s.sorted).Name))
 		}
 	}
@@ -166,31 +159,4 @@ func downstreamItems(s *sheaf.Split) []string {
 		return append([]string{"item.number", "item.name", "item.name_stem"}, sheaf.RelativeReferences...)
 	}
 	return []string{"item.number"}
-}
-
-// Inherit gives a job the columns that depend on the others of its file. All must have their files. Those before it must have their tables,
-// and have inherited themselves.
-func Inherit(job *sheaf.Job, all []*sheaf.Job) {
-	if job.Split != nil && job.Split.Sheet != nil && len(job.Split.Sheet.Columns) == 0 {
-		job.Split.Sheet.Columns = sheetColumns(job, all)
-	}
-	upstream := Upstream(job, all)
-	if len(upstream) == 0 {
-		return
-	}
-	f := &sheaf.From{Inputs: job.Split.From.Inputs, Columns: upstream[0].Split.Columns()}
-	if f.Columns == nil {
-		f.Columns = []string{sheaf.ItemColumn}
-	}
-	for i, in := range slices.DeleteFunc(slices.Clone(job.Inputs), func(in sheaf.Input) bool { return !job.Split.IsFrom(in.Name) }) {
-		up := upstream[i]
-		_, output, _ := sheaf.CutResult(in.Source)
-		isFilter := slices.ContainsFunc(up.Outputs, func(o sheaf.Output) bool { return o.Name == output && o.AllowEmpty })
-		if isFilter || up.IsDownstream() && len(up.Split.From.Filtered) > 0 {
-			f.Filtered = append(f.Filtered, in.Name)
-		}
-		f.Used = append(f.Used, up.UsedColumns()...)
-	}
-	slices.Sort(f.Used)
-	f.Used, job.Split.From = slices.Compact(f.Used), f
 }

@@ -1,11 +1,14 @@
 package jobspec
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"io/fs"
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,7 +49,25 @@ func (c *checker) sheet(j *sheaf.Job) {
 	}
 }
 
-// sheetColumns returns the columns that a job and its later stages use of its table.
-func sheetColumns(job *sheaf.Job, all []*sheaf.Job) []string {
-	return sheaf.NamedColumns(slices.DeleteFunc(slices.Clone(all), func(j *sheaf.Job) bool { return FirstStage(j, all) != job }))
+// ReadTable reads the table that a job names, for it and its later stages among all.
+func ReadTable(ctx context.Context, in io.Reader, job *sheaf.Job, all []*sheaf.Job) (*rows.Table, error) {
+	t, err := rows.ReadSheet(ctx, job.Split.Rows.File, in, job, sheaf.ReferredColumns(Chain(job, all)))
+	if err == nil {
+		job.Split.Rows = t.Rows
+	}
+	return t, err
+}
+
+// CutSources applies [rows.CutSources] to the table of a job, if it has one, for it and its later stages among all.
+func CutSources(job *sheaf.Job, all []*sheaf.Job, aliases func(dir string) []string) {
+	if job.Split == nil || job.Split.Rows == nil {
+		return
+	}
+	var inputs []sheaf.Input
+	for _, j := range Chain(job, all) {
+		inputs = append(inputs, slices.DeleteFunc(slices.Clone(j.Inputs), func(in sheaf.Input) bool { return in.Files == nil })...)
+	}
+	if inputs != nil {
+		job.Split.Rows = rows.CutSources(job.Split.Rows, inputs, aliases)
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,7 +69,7 @@ func (b *block) shellScript(j *sheaf.Job, e hclsyntax.Expression) {
 		if strings.HasPrefix(ref, "item.") && !b.isSet("split.each") {
 			enableItems(j.Split)
 		}
-		if j.Split.Repeats(ref) {
+		if j.Split.Repeats(ref) && !isGroupValue(j.Split, ref) {
 			b.reportArg("shell", fmt.Sprintf("${%s} has several values in a partition, but a script takes one", hclReference(ref)), "",
 				severalValuesHint(j.Split, ref))
 			return
@@ -126,16 +125,12 @@ func severalValuesHint(s *sheaf.Split, ref string) string {
 	if !s.HasRows() {
 		return "write INPUT/*: a task sees only the files of its partition; ${item.key} is the key of its group"
 	}
-	hint := fmt.Sprintf(`replace shell by a task whose config has args = ["${%s}"], which is repeated for each row`, hclReference(ref))
-	if s.Rows == nil || s.GroupBy == "" {
-		return hint
-	}
-	separator, plain := map[string]string{".csv": ",", ".tsv": `'\t'`, ".tab": `'\t'`}[filepath.Ext(s.Rows.File)]
-	if !plain {
-		return hint
-	}
-	return fmt.Sprintf(`select the group's rows in the script, as in $(awk -F%s -v k=${%s} '$1 == k "" {print $2}' %s) `+
-		"for the key in column 1 and the value in column 2; or %s", separator, hclReference("partition.row."+s.GroupBy), s.Rows.File, hint)
+	return fmt.Sprintf(`replace shell by a task whose config has args = ["${%s}"], which is repeated for each row`, hclReference(ref))
+}
+
+// isGroupValue reports whether a reference is to a column of grouped rows. A variable can have it, if the rows agree in it.
+func isGroupValue(s *sheaf.Split, ref string) bool {
+	return s.GroupColumns() != nil && strings.HasPrefix(ref, "row.")
 }
 
 // enableItems gives the partitions of a split of files an item, and leaves them as they are: a group stays whole.
@@ -155,7 +150,7 @@ func enableItems(s *sheaf.Split) {
 func shellPrelude(j *sheaf.Job) string {
 	defaultPaths(j.Inputs, j.Outputs)
 	links := map[string]string{}
-	for _, in := range j.Inputs {
+	for _, in := range j.MountedInputs() {
 		links[in.Name] = "SHEAF_INPUT_"
 	}
 	for _, out := range j.Outputs {

@@ -16,13 +16,14 @@ func (b *block) split(s *sheaf.Split) {
 	b.sizeArg("max_bytes", 1, &s.MaxBytes)
 	b.intArg("partitions", &s.Partitions)
 	b.boolArg("stable", &s.Stable)
-	b.stringArg("group_by", &s.GroupBy)
+	b.groupBy(s)
 	b.stringArg("group_rest", &s.GroupRest)
 	b.boolArg("allow_empty", &s.AllowEmpty)
 	b.boolArg("skip_hidden", &s.SkipHidden)
 	b.boolArg("each", &s.Each)
 	b.sweep(s)
 	b.rows(s)
+	b.comments(s)
 	b.from(s)
 	b.records(s)
 	b.singleBlock("listed", 0, func(in *block) { s.Listed = in.listed() })
@@ -35,6 +36,31 @@ func (b *block) split(s *sheaf.Split) {
 			WithLimit("1").WithHint("put one into the other"))
 	}
 	b.reportUnknown()
+}
+
+// groupBy reads a regular expression, a column, or a list of columns.
+func (b *block) groupBy(s *sheaf.Split) {
+	if names := b.stringOrList("group_by"); len(names) > 0 {
+		s.GroupBy = names[0]
+		s.GroupAlso = append(s.GroupAlso, names[1:]...)
+	} else if names != nil {
+		b.reportArg("group_by", "group_by names no column", "", `write group_by = "COLUMN", or leave it out`)
+	}
+}
+
+// stringOrList reads an argument that is one string or a list. It returns nil if the argument is not set.
+func (b *block) stringOrList(name string) (list []string) {
+	switch v, ok := b.stringValue(name); {
+	case !ok:
+	case v.CanIterateElements():
+		if b.stringListArg(name, &list); v.LengthInt() == 0 {
+			return []string{}
+		}
+	default:
+		list = make([]string, 1)
+		b.stringArg(name, &list[0])
+	}
+	return list
 }
 
 // listed reads the listed block.
@@ -98,7 +124,11 @@ func (w *writer) split(s *sheaf.Split) {
 	w.sizeArg("max_bytes", s.MaxBytes, 0)
 	w.intArg("partitions", s.Partitions, 0)
 	w.boolArg("stable", s.Stable, false)
-	w.stringArg("group_by", s.GroupBy, "")
+	if len(s.GroupAlso) > 0 {
+		w.stringListArg("group_by", append([]string{s.GroupBy}, s.GroupAlso...))
+	} else {
+		w.stringArg("group_by", s.GroupBy, "")
+	}
 	w.stringArg("group_rest", s.GroupRest, defaultGroupRest(s))
 	w.boolArg("allow_empty", s.AllowEmpty, false)
 	w.boolArg("skip_hidden", s.SkipHidden, s.TakesHidden)
@@ -107,6 +137,9 @@ func (w *writer) split(s *sheaf.Split) {
 	w.rows(s.Rows)
 	if s.Sheet != nil {
 		w.arg("rows", quote(s.Sheet.Source+"/"+s.Sheet.Path))
+	}
+	if s.Comments != nil {
+		w.boolArg("comments", *s.Comments, !*s.Comments)
 	}
 	if s.From != nil {
 		w.stringListArg("from", s.From.Inputs)

@@ -34,7 +34,7 @@ func markStatedZeros(j *sheaf.Job, isSet func(path string) bool) {
 // SubmissionDefaults sets the defaults that apply only to jobs that are submitted now: a stored job must keep selecting the same files,
 // and keep ending as it did.
 func SubmissionDefaults(j *sheaf.Job) {
-	if s := j.Split; s != nil && !s.HasRows() {
+	if s := j.Split; s != nil && (!s.HasRows() || s.Glob != "") {
 		s.SkipDotfiles = !s.TakesHidden && (s.SkipDotfiles || s.Combine != nil || strings.ContainsAny(s.Glob, "*?["))
 	}
 	for i, in := range j.Inputs {

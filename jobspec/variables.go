@@ -150,6 +150,7 @@ func (d *decoder) assignVariables(vars map[string]*variable, opts Options) {
 				v.markUnknown()
 				continue
 			}
+			delete(d.givenVariables, v.name)
 			d.convertVariable(v, value, a.Expr.Range())
 		}
 	}
@@ -181,6 +182,7 @@ func (d *decoder) undeclaredError(name string, vars map[string]*variable) *sheaf
 // setVariable sets a variable from the text of a flag or of the environment. A string variable gets the text itself; other
 // types are parsed as HCL expressions.
 func (d *decoder) setVariable(v *variable, origin, raw string) {
+	d.givenVariables[v.name] = true
 	if v.typ == cty.String || v.typ == cty.DynamicPseudoType {
 		v.value = cty.StringVal(encodeNonNFC(raw))
 		return

@@ -43,6 +43,6 @@ func (s *Server) UpstreamRows(ctx context.Context, job *sheaf.Job) (*rows.Encode
 	if err != nil {
 		return nil, err
 	}
-	chunks, err := outputs.UpstreamRows(ctx, s.store, snap.Run(upstream[0]), job.Split.Columns())
+	chunks, err := outputs.UpstreamRows(ctx, s.store, snap, job, upstream)
 	return &rows.Encoded{Chunks: chunks}, err
 }

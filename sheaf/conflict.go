@@ -37,6 +37,15 @@ func (c OutputConflict) Hint(merge string) string {
 	return `write to names that hold ${partition.index}, or set on_conflict to "rename" or "last", or merge to "none"`
 }
 
+// HintFor is like Hint for a job that may have rows. There "last" would drop the file of a sample.
+func (c OutputConflict) HintFor(merge string, hasRows bool) string {
+	if merge == MergeConcat || !hasRows {
+		return c.Hint(merge)
+	}
+	return `if these rows belong together, add group_by = "COLUMN" to the split; or write to names that differ in each row, ` +
+		`or set on_conflict to "rename"`
+}
+
 // MarshalJSON writes a path that is not UTF-8 in base64 under "path_b64", as File does.
 func (c OutputConflict) MarshalJSON() ([]byte, error) {
 	type plain OutputConflict

@@ -112,6 +112,9 @@ type Input struct {
 	Region string `json:"region,omitempty"` // the only region that reads it; "" means that every region can
 	// Files are the paths below Source that each row owns, with references to its columns. A partition gets only those.
 	Files *[]string `json:"files,omitempty"`
+	// Where and Unless select upstream rows in an input of [From]: those that have all values of Where, and not all of Unless.
+	Where  *Cells `json:"where,omitempty"`
+	Unless *Cells `json:"unless,omitempty"` // see Where
 	// Broadcast gives every partition the whole input. The split ignores it, and each node stages it once.
 	Broadcast bool `json:"broadcast,omitempty"`
 	// Upload means that Source is on the submitter's machine. The command line uploads it and submits the upload's URL instead;

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -16,7 +17,8 @@ type NamedValues []NamedValue
 // NamedValue is one of them.
 type NamedValue struct{ Name, Value string }
 
-// NameValues returns the values in a partition's key; nil if the split has neither rows nor a sweep.
+// NameValues returns the values in a partition's key; nil if the split has neither rows nor a sweep. It leaves out the columns in
+// which the rows of a group differ.
 func (s *Split) NameValues(key string) NamedValues {
 	columns := s.Columns()
 	if columns == nil {
@@ -26,11 +28,34 @@ func (s *Split) NameValues(key string) NamedValues {
 	if len(values) != len(columns) {
 		return nil
 	}
-	named := make(NamedValues, len(columns))
+	named := make(NamedValues, 0, len(columns))
 	for i, name := range columns {
-		named[i] = NamedValue{name, values[i]}
+		if !IsMixed(values[i]) {
+			named = append(named, NamedValue{name, values[i]})
+		}
 	}
 	return named
+}
+
+// Identify returns those values of a row of the split that name its partition.
+func (s *Split) Identify(row NamedValues) NamedValues {
+	columns := s.NamedBy
+	if columns == nil {
+		columns = s.GroupColumns()
+	}
+	if columns == nil {
+		return row[:min(1, len(row))]
+	}
+	return slices.DeleteFunc(slices.Clone(row), func(v NamedValue) bool { return !slices.Contains(columns, v.Name) })
+}
+
+// Name returns the values without the names of their columns.
+func (v NamedValues) Name() string {
+	var values []string
+	for _, x := range v {
+		values = append(values, x.Value)
+	}
+	return strings.TrimSpace(strings.Join(values, " "))
 }
 
 // String returns them for display, as in `lr=0.1 name="a b"`.

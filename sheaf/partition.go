@@ -65,25 +65,34 @@ type PartitionCounts struct {
 
 // Partition is a partition as the API returns it.
 type Partition struct {
-	Index    int            `json:"index"`                       // its number, from 0
-	Row      NamedValues    `json:"row,omitempty"`               // its row or combination, if the job has such
-	Batch    []NamedValues  `json:"batch,omitempty"`             // all rows of its batch, if they were requested
-	State    PartitionState `json:"state"`                       // in the run's current generation
-	Attempt  uint32         `json:"attempt"`                     // of the latest execution; 0 if there was none
-	Failures int            `json:"failures"`                    // attempts that count against retry.attempts
-	Losses   int            `json:"losses"`                      // in this generation
-	Node     NodeID         `json:"node,omitempty"`              // of the latest attempt; once that has ended, a node that stores it
-	Copy     NodeID         `json:"copy,omitempty"`              // a second node that stores it
-	ExitCode *int           `json:"exit_code,omitempty"`         // of the latest attempt
-	Reason   string         `json:"reason,omitempty"`            // why it failed, or why it waits
-	Started  *time.Time     `json:"started,omitempty"`           // when that attempt began
-	Ended    *time.Time     `json:"ended,omitempty"`             // when it ended
-	CPUMs    int64          `json:"cpu_ms,omitempty"`            // its CPU time
-	PeakMem  int64          `json:"peak_memory_bytes,omitempty"` // its highest use of memory
-	Output   string         `json:"output_digest,omitempty"`     // sha256 of the output manifest, hex
-	MadeBy   *MadeBy        `json:"made_by,omitempty"`           // the source of a reused output
-	File     *FailedInput   `json:"file,omitempty"`              // its first file, if that was requested
-	Skipped  bool           `json:"skipped,omitempty"`           // it is cancelled because it has not succeeded upstream
+	Index      int                `json:"index"`                       // its number, from 0
+	Name       string             `json:"name,omitempty"`              // the values that tell its row from the others, if the job has rows
+	Row        NamedValues        `json:"row,omitempty"`               // its row or combination, if the job has such
+	Batch      []NamedValues      `json:"batch,omitempty"`             // all rows of its batch, if they were requested
+	State      PartitionState     `json:"state"`                       // in the run's current generation
+	Attempt    uint32             `json:"attempt"`                     // of the latest execution; 0 if there was none
+	Failures   int                `json:"failures"`                    // attempts that count against retry.attempts
+	Losses     int                `json:"losses"`                      // in this generation
+	Node       NodeID             `json:"node,omitempty"`              // of the latest attempt; once that has ended, a node that stores it
+	Copy       NodeID             `json:"copy,omitempty"`              // a second node that stores it
+	ExitCode   *int               `json:"exit_code,omitempty"`         // of the latest attempt
+	Reason     string             `json:"reason,omitempty"`            // why it failed, or why it waits
+	Started    *time.Time         `json:"started,omitempty"`           // when that attempt began
+	Ended      *time.Time         `json:"ended,omitempty"`             // when it ended
+	CPUMs      int64              `json:"cpu_ms,omitempty"`            // its CPU time
+	PeakMem    int64              `json:"peak_memory_bytes,omitempty"` // its highest use of memory
+	Output     string             `json:"output_digest,omitempty"`     // sha256 of the output manifest, hex
+	MadeBy     *MadeBy            `json:"made_by,omitempty"`           // the source of a reused output
+	File       *FailedInput       `json:"file,omitempty"`              // its first file, if that was requested
+	Skipped    bool               `json:"skipped,omitempty"`           // it is cancelled because a partition that it reads has not succeeded
+	SkippedFor *UpstreamPartition `json:"skipped_for,omitempty"`       // the failed partition of an earlier stage that is the cause
+}
+
+// UpstreamPartition is a partition of an earlier stage.
+type UpstreamPartition struct {
+	Run       RunID  `json:"run"`       // of that stage
+	Job       string `json:"job"`       // the name of the run's job
+	Partition int    `json:"partition"` // its number there
 }
 
 // MadeBy identifies the partition of an earlier run whose output was reused.

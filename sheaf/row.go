@@ -175,7 +175,7 @@ func (s *Split) Columns() []string {
 
 // Batched reports whether a partition may have several rows, combinations or files of [Split.Each].
 func (s *Split) Batched() bool {
-	if s == nil {
+	if s == nil || s.From != nil { // the rows that a stage groups become one
 		return false
 	}
 	sized := s.BatchSize > 1 || s.MaxBytes > 0
@@ -187,7 +187,8 @@ func (s *Split) Batched() bool {
 
 // HasItem reports whether each partition has an item, or a batch of them: one file, or a single value.
 func (s *Split) HasItem() bool {
-	return s != nil && (s.Each && s.Combine == nil || s.Records != "" && s.BatchSize <= 1 || len(s.Columns()) == 1)
+	return s != nil && (s.Each && s.Combine == nil || s.Records != "" && s.BatchSize <= 1 || len(s.Columns()) == 1 ||
+		s.From != nil && s.From.HasItem)
 }
 
 // TupleInputs returns the inputs that have at most one file in each partition's tuple.

@@ -85,7 +85,9 @@ type RunSummary struct {
 	StartedBy     *StartedBy   `json:"started_by,omitempty"` // why a standing job has started it
 	// Stages has all runs of its pipeline with the same samples, each after those that it follows, if there are several.
 	Stages []RunID `json:"stages,omitempty"`
-	Trial  bool    `json:"trial,omitempty"` // it has run on a part of its data, with -limit
+	// StageSets divides Stages into those with the same partitions, if some gather, pair or scatter.
+	StageSets [][]RunID `json:"stage_sets,omitempty"`
+	Trial     bool      `json:"trial,omitempty"` // it has run on a part of its data, with -limit
 }
 
 // LogGap has the number of bytes missing from a log, over all partitions: they printed more than the limit.

@@ -3,17 +3,19 @@ package sheaf
 // Split is the rule that divides the input files into partitions. A BatchSize of 0 means unlimited: the default (1, or
 // unlimited if MaxBytes or GroupBy is set) is already filled in.
 type Split struct {
-	BasePath   string `json:"base_path,omitempty"`   // absolute, clean; "" means the language's default
-	Glob       string `json:"glob,omitempty"`        // which files and directories to read
-	Match      string `json:"match,omitempty"`       // MatchAny, MatchFiles, MatchDirs, or "" to let the glob decide
-	BatchSize  int    `json:"batch_size,omitempty"`  // items per partition
-	MaxBytes   Size   `json:"max_bytes,omitempty"`   // per partition; a larger file gets its own
-	Partitions int    `json:"partitions,omitempty"`  // this many, of nearly equal bytes
-	Stable     bool   `json:"stable,omitempty"`      // batches hardly change when files come and go
-	GroupBy    string `json:"group_by,omitempty"`    // RE2; with Rows or Sweep, the name of a column
-	GroupRest  string `json:"group_rest,omitempty"`  // GroupRestError, GroupRestKeep or GroupRestDrop: paths without a group or partner
-	AllowEmpty bool   `json:"allow_empty,omitempty"` // succeed if nothing matches
-	SkipHidden bool   `json:"skip_hidden,omitempty"` // a ** in Glob matches no name with a leading dot
+	BasePath   string `json:"base_path,omitempty"`  // absolute, clean; "" means the language's default
+	Glob       string `json:"glob,omitempty"`       // which files and directories to read
+	Match      string `json:"match,omitempty"`      // MatchAny, MatchFiles, MatchDirs, or "" to let the glob decide
+	BatchSize  int    `json:"batch_size,omitempty"` // items per partition
+	MaxBytes   Size   `json:"max_bytes,omitempty"`  // per partition; a larger file gets its own
+	Partitions int    `json:"partitions,omitempty"` // this many, of nearly equal bytes
+	Stable     bool   `json:"stable,omitempty"`     // batches hardly change when files come and go
+	GroupBy    string `json:"group_by,omitempty"`   // RE2; with Rows, Sweep or From, the name of a column
+	// GroupAlso has the other columns of a group_by that is a list.
+	GroupAlso  []string `json:"group_also,omitempty"`
+	GroupRest  string   `json:"group_rest,omitempty"`  // GroupRestError, GroupRestKeep or GroupRestDrop: paths without a group or partner
+	AllowEmpty bool     `json:"allow_empty,omitempty"` // succeed if nothing matches
+	SkipHidden bool     `json:"skip_hidden,omitempty"` // a ** in Glob matches no name with a leading dot
 	// SkipDotfiles keeps all wildcards from matching the leading dot of a name, as in a shell. Servers set it, unless skip_hidden is false.
 	SkipDotfiles bool `json:"skip_dotfiles,omitempty"`
 	// TakesHidden and NoHeader stand for a stated skip_hidden = false and header = 0.
@@ -33,15 +35,28 @@ type Split struct {
 	// Separator and Quotes set the dialect of the table in Rows, or of CSV records. If empty, they are detected.
 	Separator string `json:"separator,omitempty"` // one ASCII character
 	Quotes    string `json:"quotes,omitempty"`    // QuotesDouble, QuotesBackslash, QuotesEscape or QuotesNone
+	// Comments says whether the rows of a table that begin with # are dropped or kept. If it is nil, a job with files rejects them.
+	Comments *bool `json:"comments,omitempty"`
 
 	Listed *Listed `json:"listed,omitempty"` // with Rows: each row names a file of the inputs
 
 	Sheet *Sheet `json:"sheet,omitempty"` // like Rows, but another job writes the table
 
-	From *From `json:"from,omitempty"` // replaces all other settings
+	From *From `json:"from,omitempty"` // takes the rows from other jobs; Sweep, GroupBy and Glob then apply to those
 
-	// Limit keeps only the first rows, combinations or partitions, for a trial.
-	Limit int `json:"limit,omitempty"`
+	// Limit keeps only the first rows, combinations or partitions, for a trial. Rows that GroupBy or Ties join count as one.
+	Limit int   `json:"limit,omitempty"`
+	Ties  []Tie `json:"ties,omitempty"` // what later stages gather or pair
+
+	// NamedBy has the columns whose values name a partition in a pipeline that gathers, pairs or scatters.
+	NamedBy []string `json:"named_by,omitempty"`
+}
+
+// Tie joins two rows of a table if the columns Own of one have the same values as the columns Other of the second. Without columns, it
+// joins all rows.
+type Tie struct {
+	Own   []string `json:"own,omitempty"`   // of the row that reads
+	Other []string `json:"other,omitempty"` // of the row that is read
 }
 
 // Sheet is a table in the result of another job. The job has that output as the input [SheetInput], which tasks do not see.
@@ -57,15 +72,25 @@ type Sheet struct {
 // SheetInput is the name of the input with a [Sheet].
 const SheetInput = "sheaf-rows"
 
-// From gives a job the partitions of the jobs that write some of its inputs. Those jobs are upstream of it, and it is downstream of them.
+// From gives a job the rows of the jobs that write some of its inputs. Those jobs are upstream of it, and it is downstream of them.
 // The fields after Inputs are copied from the upstream jobs when their file is read.
 type From struct {
-	Inputs  []string `json:"inputs"`            // in which a task sees only what its own partition has written
-	Columns []string `json:"columns,omitempty"` // of the first job's rows, or [ItemColumn] if that has none
+	Inputs  []string `json:"inputs"`            // in which a task sees only the partitions that match its row
+	Columns []string `json:"columns,omitempty"` // of the first job's rows, or [ItemColumn] if that has none; then those that stages add
 	Used    []string `json:"used,omitempty"`    // the columns that upstream jobs use, which tell the partitions apart
 	// Filtered lists the inputs that an output with allow_empty may have left empty. The task of such a partition does not run.
 	Filtered []string `json:"filtered,omitempty"`
+
+	// Key has the columns that tell the rows apart. It is nil if this stage and all before it have a partition for each row of a table.
+	Key []string `json:"key,omitempty"`
+	// Pairs is set if the jobs of Inputs have different partitions.
+	Pairs bool `json:"pairs,omitempty"`
+	// HasItem is set if the first of several columns is the item: the first job has no other.
+	HasItem bool `json:"has_item,omitempty"`
 }
+
+// PartColumn is the column that the glob of a stage adds. It has the path of a match below its input.
+const PartColumn = "part"
 
 // ItemColumn is the only column of a job whose upstream job splits files. It has the path of the item below its input, or its group's key.
 const ItemColumn = "item"

@@ -204,6 +204,16 @@ func (t *Task) addVariable(name, value string) {
 	t.Env = env
 }
 
+// WithheldParameters returns the variables of the parameters that [Job.Fill] does not give to the task of the partitions.
+func (j *Job) WithheldParameters() (variables []string) {
+	for _, p := range j.Parameters {
+		if v := ParameterVariable(p.Name); j.Reuse && !j.Task.Mentions(v) && j.usesParameter(p.Name) {
+			variables = append(variables, v)
+		}
+	}
+	return variables
+}
+
 // usesParameter reports whether a text of the job refers to a parameter, or its reduce mentions the parameter's variable.
 func (j *Job) usesParameter(name string) bool {
 	return slices.ContainsFunc(j.StartReferences(), func(r StartReference) bool { return r.Name == ParameterReference(name) }) ||

@@ -65,6 +65,8 @@ func (j *Job) mapStrings(fn stringMapper) *Job {
 		out.Inputs = append([]Input(nil), j.Inputs...)
 		for i := range out.Inputs {
 			out.Inputs[i].Source = fn(fmt.Sprintf("inputs[%d].source", i), urlString, out.Inputs[i].Source)
+			out.Inputs[i].Where = out.Inputs[i].Where.mapStrings(fmt.Sprintf("inputs[%d].where", i), fn)
+			out.Inputs[i].Unless = out.Inputs[i].Unless.mapStrings(fmt.Sprintf("inputs[%d].unless", i), fn)
 		}
 		if j.Split != nil {
 			s := *j.Split
@@ -87,6 +89,13 @@ func (j *Job) mapStrings(fn stringMapper) *Job {
 		out.Reduce = &r
 	}
 	return &out
+}
+
+func (c *Cells) mapStrings(path string, fn stringMapper) *Cells {
+	if c == nil {
+		return nil
+	}
+	return new(Cells(mapValues(path, taskString, *c, fn)))
 }
 
 func mapValues(path string, kind stringKind, m map[string]string, fn stringMapper) map[string]string {

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sheaf-run/agent/data/dialect"
-	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/userfiles/jobfiles"
@@ -186,11 +184,12 @@ func (f *jobForm) complete(ctx context.Context, jobs []*sheaf.Job) error {
 	}
 	for _, job := range jobs {
 		jobspec.Inherit(job, jobs)
-		if err := f.readTable(ctx, job); err != nil {
+		if err := f.readTable(ctx, job, jobs); err != nil {
 			return err
 		}
+		jobspec.CutSources(job, jobs, nil)
 	}
-	return nil
+	return jobspec.CheckStages(jobs)
 }
 
 // unreadTable returns the name of the file with a job's rows, or "".
@@ -201,7 +200,7 @@ func unreadTable(job *sheaf.Job) string {
 	return ""
 }
 
-func (f *jobForm) readTable(ctx context.Context, job *sheaf.Job) error {
+func (f *jobForm) readTable(ctx context.Context, job *sheaf.Job, all []*sheaf.Job) error {
 	name := unreadTable(job)
 	if name == "" {
 		return nil
@@ -209,11 +208,9 @@ func (f *jobForm) readTable(ctx context.Context, job *sheaf.Job) error {
 	if f.files[name] == nil {
 		return sheaf.Invalid.Errorf("the table %q is not in the request", name).WithField("split.rows").WithHint("send it as a file")
 	}
-	options := rows.Options{Settings: dialect.Settings{Separator: job.Split.Separator, Quotes: job.Split.Quotes}}
-	t, err := rows.Read(ctx, job.Split.Rows.File, bytes.NewReader(f.files[name]), options)
+	t, err := jobspec.ReadTable(ctx, bytes.NewReader(f.files[name]), job, all)
 	if err != nil {
 		return err
 	}
-	job.Split.Rows = t.Rows
 	return t.CheckJob(job)
 }

@@ -328,6 +328,7 @@ func (a *API) summary(ctx context.Context, in *struct {
 	}
 	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Copies: a.Server.RunCopies(snap, r),
 		Conflict: snap.Conflict(r), Reads: r.Reads, StartedBy: r.StartedBy(), Stages: snap.Stages(r), Trial: r.Job.Trial}
+	out.StageSets = snap.StageSets(out.Stages)
 	if out.Unreached = out.RunStub.Unreached; !r.Status.Terminal() {
 		out.Unreached = a.Server.UnavailableOutputs(snap, r)
 	}

@@ -23,6 +23,7 @@ func (a *API) addRowValues(ctx context.Context, r *state.Run, list []sheaf.Parti
 		err := a.Server.Shards(ctx, r, first, n, 0, func(read outputs.ShardInfo) error {
 			p := &list[read.Partition-first]
 			p.Row = r.Job.Split.NameValues(read.Key)
+			p.Name = r.Job.Split.Identify(p.Row).Name()
 			for i := 0; batches && i < len(read.Batch); i++ {
 				p.Batch = append(p.Batch, r.Job.Split.NameValues(read.Batch[i].Key))
 			}

@@ -86,8 +86,8 @@ func jobWithRows(job sheaf.Job, table *rows.Encoded) (json.RawMessage, error) {
 	before, after, _ := bytes.Cut(data, []byte(`["`+marker+`"]`))
 	out, c := slices.Clone(before), rows.NewChecker()
 	for _, k := range table.Chunks {
-		if err := c.Chunk(k.Data, k.First, k.Count, func(row []string) error {
-			out = append(rows.AppendJSON(out, row), ',')
+		if err := c.Chunk(k.Data, k.First, k.Count, func(row rows.Row) error {
+			out = append(rows.AppendJSON(out, row.Values), ',')
 			return nil
 		}); err != nil {
 			return nil, err

@@ -30,8 +30,8 @@ func extractTable(t *testing.T, in io.Reader, limit int) (rest string, values []
 		}
 		check := rows.NewChecker()
 		for _, k := range table.Chunks {
-			if err := check.Chunk(k.Data, k.First, k.Count, func(row []string) error {
-				values = append(values, row)
+			if err := check.Chunk(k.Data, k.First, k.Count, func(row rows.Row) error {
+				values = append(values, row.Values)
 				return nil
 			}); err != nil {
 				t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/client/upstream"
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -54,10 +55,11 @@ func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]b
 		return err
 	}
 	defer closeInputs()
-	for i, in := range job.Inputs {
-		if job.Split.IsFrom(in.Name) {
-			inputs[i].Source = sources.Partition(in.Source, req.Partition)
+	if job.IsDownstream() {
+		if inputs, err = upstream.Open(ctx, job, &own, inputs, sources); err != nil && !errors.Is(err, upstream.ErrDropped) {
+			return err
 		}
+		all = upstream.Shard(job, all)
 	}
 	var mounts []stage.Mount
 	if workspace != nil {
@@ -147,7 +149,7 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, *she
 			m.Values = append(m.Values, toBytes(sheaf.RowValues(d.Key))...)
 		}
 	case s.Columns() != nil:
-		m.Values = toBytes(sheaf.RowValues(own.Key))
+		m.Values = toBytes(slices.DeleteFunc(sheaf.RowValues(own.Key), sheaf.IsMixed))
 	case s != nil && s.Stdin:
 		m.Stdin = []byte(own.Data[0].Atoms[0].Path)
 	}
@@ -161,7 +163,7 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, *she
 }
 
 func addMounts(m *checkout.Manifest, job *sheaf.Job) {
-	for _, in := range job.Inputs {
+	for _, in := range job.MountedInputs() {
 		if isMounted(job, in.Name) {
 			m.Mounts = append(m.Mounts, checkout.Mount{Path: in.Mount})
 		}

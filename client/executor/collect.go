@@ -35,7 +35,8 @@ type collection struct {
 	store *store.Run
 	space *sandbox.Space // nil if the staging has failed
 	files []sheaf.JobFile
-	limit int64 // bytes
+	limit int64        // bytes
+	shard *sheaf.Shard // nil without a split
 	// readUpload returns the content of one of the files that has a Source instead of Data.
 	readUpload func(path string) ([]byte, error)
 
@@ -76,7 +77,7 @@ func (c *collector) collect(x *execution.Execution) {
 	run := x.Run.ID
 	work := &collection{
 		id: x.ID, key: storeKey(x.Partition, x.Attempt), job: d.job, store: d.store, space: t.space,
-		files: d.job.Task.WorkingFiles(), limit: d.diskLimit(),
+		files: d.job.Task.WorkingFiles(), limit: d.diskLimit(), shard: x.Shard,
 		readUpload:      func(path string) ([]byte, error) { return c.spaces.ReadFile(run, path) },
 		wanted:          x.Result.KeepsOutput() && !killed,
 		hasFailed:       x.Result.Outcome == sheaf.OutcomeFailed && x.Stop == execution.StopNone,
@@ -262,7 +263,7 @@ func (c *collection) digestOutputs(ctx context.Context) *collectError {
 			c.emptyOutput = o.Name
 		}
 	}
-	return nil
+	return c.checkBlankName(m.Files)
 }
 
 // emptyDirNote returns a line about the first empty directory of the outputs, or nil. Those that had the job's files do not count.

@@ -80,7 +80,7 @@ func (d *runData) bindFrom(attempt uint32) int64 {
 
 func hasNestedInputs(job *sheaf.Job) bool {
 	return slices.ContainsFunc(job.Inputs, func(a sheaf.Input) bool {
-		return slices.ContainsFunc(job.Inputs, func(b sheaf.Input) bool { return a.Name != b.Name && sheaf.PathWithin(a.Mount, b.Mount) })
+		return slices.ContainsFunc(job.Inputs, func(b sheaf.Input) bool { return a.Mount != b.Mount && sheaf.PathWithin(a.Mount, b.Mount) })
 	})
 }
 

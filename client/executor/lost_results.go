@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/jobspec/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
@@ -43,6 +45,28 @@ func (c *collection) checkEmptyOutput() *collectError {
 	}
 	return &collectError{sheaf.FailOutput,
 		fmt.Sprintf("the task has written no file to output %q: if that may happen, set allow_empty = true there", c.emptyOutput)}
+}
+
+// checkBlankName fails a task that has named all files of an output after an empty cell. They are hidden, as .txt is, so the next
+// wildcard would miss the sample.
+func (c *collection) checkBlankName(files []sheaf.File) *collectError {
+	if !c.job.HasSamples() || c.shard == nil {
+		return nil
+	}
+	for _, o := range c.job.Outputs {
+		isVisible := func(f sheaf.File) bool { return f.Output == o.Name && !strings.Contains("/"+f.Path, "/.") }
+		first := slices.IndexFunc(files, func(f sheaf.File) bool { return f.Output == o.Name })
+		if first < 0 || slices.ContainsFunc(files, isVisible) {
+			continue
+		}
+		for _, cell := range c.job.Split.NameValues(c.shard.Key) {
+			if cell.Value == "" && c.job.Task.NamesColumn(cell.Name) {
+				return &collectError{sheaf.FailOutput, fmt.Sprintf("its cell in column %q is empty, and it has written only hidden files to "+
+					"output %q, such as %q: fill in the cell", cell.Name, o.Name, output.Clip(files[first].Path))}
+			}
+		}
+	}
+	return nil
 }
 
 // outputPath returns how a task names a file of the job's first output.

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/stored"
+	"github.com/sheaf-run/agent/client/upstream"
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
@@ -47,7 +48,7 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 		own, req.Broadcasts = full.CutBroadcasts(job)
 		isRows := job.Split.Columns() != nil && job.Split.Listed == nil
 		if job.HasSamples() {
-			req.Shard, req.Whole = withoutPlaceholders(own), false
+			req.Shard, req.Whole = upstream.Shard(job, own), false
 		} else if job.Split != nil && !isRows || job.Reuse { // other rows and counts read all inputs as they are
 			req.Shard, req.Whole = own, false
 			if isRows && job.Split.Batched() {
@@ -65,7 +66,7 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 			if err != nil || !job.IsDownstream() {
 				return list, err
 			}
-			return openUpstream(ctx, job, int(partition), list, s.cfg.Sources)
+			return upstream.Open(ctx, job, &own, list, s.cfg.Sources.For(job.Namespace))
 		}
 	}
 	return req
@@ -121,7 +122,7 @@ func (s *stager) stage(x *execution.Execution) {
 				t := ensureTask(x)
 				t.space, t.restored = space, restored
 				s.loop.Core.Staged(x, s.loop.Now)
-			case errors.Is(err, errDropped):
+			case errors.Is(err, upstream.ErrDropped):
 				runState(x.Run).tracing.noteNoTask(x)
 				s.loop.Core.PassedOver(x, s.loop.Now)
 			case errors.Is(err, source.ErrCredentials) && s.cfg.HasShell && !s.cfg.Transient: // each further item would fail too

@@ -34,7 +34,7 @@ func (m *Merge) Gather(ctx context.Context, dir string, supply SupplyFunc) error
 	}
 	defer func() { _ = spool.Close() }() // all data is read back by then
 	buf := bufio.NewWriterSize(spool, 256<<10)
-	sum, err := merge.Merge(ctx, m.Job.Outputs, m.partitions(ctx), buf, merge.Options{Dir: m.Dir})
+	sum, err := merge.Merge(ctx, m.Job.Outputs, m.partitions(ctx), buf, merge.Options{Dir: m.Dir, HasRows: m.Job.Split.HasRows()})
 	if err == nil {
 		err = buf.Flush()
 	}

@@ -93,7 +93,7 @@ func (m *Merge) merge(ctx context.Context) (*wire.SealResultRequest, error) {
 		return nil, fmt.Errorf("store the merged manifest: %w", err)
 	}
 	defer func() { _ = w.Close() }() // no-op after Commit
-	sum, err := merge.Merge(ctx, m.Job.Results(), m.partitions(ctx), w, merge.Options{Dir: m.Dir})
+	sum, err := merge.Merge(ctx, m.Job.Results(), m.partitions(ctx), w, merge.Options{Dir: m.Dir, HasRows: m.Job.Split.HasRows()})
 	if err != nil {
 		return nil, err
 	}

@@ -93,8 +93,8 @@ func (x *result) locate(ctx context.Context, partition int, refresh bool) (locat
 		}
 	}
 	req := &wire.ReadOutputsRequest{From: uint32(partition), Most: pageOutputs}
-	if x.isSingle {
-		req.Most = 1
+	if x.end > 0 {
+		req.Most = min(req.Most, uint32(x.end-partition))
 	}
 	outs, err := x.queryOutputs(ctx, req)
 	if err != nil {

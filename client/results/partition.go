@@ -14,15 +14,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// OpenPartition opens what one partition has committed to the output at a job:// URL that names a run. It asks the servers at its first
-// use, and shares no locations with other sources.
-func (r *Reader) OpenPartition(rawURL string, partition int) source.Source {
-	run, name, _ := sheaf.CutResult(rawURL)
-	x := &result{reader: r, run: sheaf.RunID(run), output: name, isSingle: true}
-	return x.partitionSource(partition)
-}
-
-// OpenAttempt is like OpenPartition for an attempt on this node, which need not be committed yet.
+// OpenAttempt opens what an attempt on this node has written to the output at a job:// URL. It need not be committed yet.
 func (r *Reader) OpenAttempt(rawURL string, partition int, attempt uint32, digest []byte) source.Source {
 	run, name, _ := sheaf.CutResult(rawURL)
 	x := &result{reader: r, run: sheaf.RunID(run), output: name}
@@ -30,7 +22,7 @@ func (r *Reader) OpenAttempt(rawURL string, partition int, attempt uint32, diges
 	return x.partitionSource(partition)
 }
 
-func (x *result) partitionSource(partition int) source.Source {
+func (x *result) partitionSource(partition int) *merged.Source {
 	lines := func(ctx context.Context) ([]byte, error) {
 		return withRetry(ctx, func(refresh bool) ([]byte, error) { return x.partitionLines(ctx, partition, refresh) })
 	}

@@ -67,7 +67,7 @@ type result struct {
 	reader   *Reader
 	run      sheaf.RunID
 	output   string
-	isSingle bool      // only one partition is read
+	end      int       // if it is not 0, only partitions below it are read
 	fixed    *location // if set, the servers are not asked
 	pages    pageCache
 	activity swarm.Activity

@@ -72,11 +72,18 @@ func (t *Task) rowItem(key string, mounts []*driverpb.Mount) Item {
 	for _, column := range t.pathColumns {
 		i.row[column] = hostPath(i.row[column], mounts)
 	}
-	if t.columns == 1 {
+	if t.hasItem {
 		i.path, i.name, i.relative = i.row[0], i.row[0], i.row[0]
 	}
-	if t.groupColumn >= 0 {
-		i.key = i.row[t.groupColumn]
+	switch {
+	case t.hasItem && t.columns > 1:
+		i.key = sheaf.RowKey(i.row[:1])
+	case t.keyColumns != nil:
+		var values []string
+		for _, column := range t.keyColumns {
+			values = append(values, i.row[column])
+		}
+		i.key = strings.Join(values, "\t")
 	}
 	return i
 }
@@ -84,17 +91,17 @@ func (t *Task) rowItem(key string, mounts []*driverpb.Mount) Item {
 // addItem adds the variables with the item of a partition.
 func addItem(vars map[string]string, job *sheaf.Job) {
 	split := job.Split
+	columns := job.UsedColumns()
 	if split.Batched() { // a variable has only one value
-		return
-	}
-	if split.HasItem() {
+		columns = job.SingleColumns()
+	} else if split.HasItem() {
 		vars["SHEAF_ITEM"] = "${item.path}"
 	}
 	for _, input := range split.TupleInputs() {
 		vars["SHEAF_ITEM_"+sheaf.VariableName(input)] = "${" + sheaf.TupleReference(input) + "}"
 	}
 	shared := sheaf.SharedVariables(split.Columns())
-	for _, c := range job.UsedColumns() {
+	for _, c := range columns {
 		v := sheaf.RowVariable(c)
 		if shared[v] == nil {
 			vars[v] = "${" + sheaf.RowReference(c) + "}"

@@ -41,7 +41,7 @@ func (t *Task) NamedDirs(job *sheaf.Job, hasMounts bool) *NamedDirs {
 		return nil
 	}
 	w := job.Task.Workspace
-	inputs := slices.DeleteFunc(slices.Clone(job.Inputs), func(in sheaf.Input) bool { return w != nil && inWorkspace(w, in.Name) })
+	inputs := slices.DeleteFunc(job.MountedInputs(), func(in sheaf.Input) bool { return w != nil && inWorkspace(w, in.Name) })
 	slices.SortFunc(inputs, func(a, b sheaf.Input) int { return cmp.Compare(a.Mount, b.Mount) }) // each after the one around it
 	return &NamedDirs{Inputs: inputs, HasMounts: hasMounts, AtHostPaths: w != nil && job.Task.Driver == "exec",
 		IsWorker: job.Task.Worker != nil}

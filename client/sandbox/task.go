@@ -40,7 +40,9 @@ type Task struct {
 	columns     int   // number of values of that item, if it is a row
 	tuples      bool  // the item is a tuple of files
 	batched     bool  // a partition may have several items
-	groupColumn int   // the column by which rows are grouped, or -1
+	hasItem     bool  // the first column is the item
+	keyColumns  []int // those of ${item.key}; nil for all
+	hasMixed    bool  // a column may have several values
 	pathColumns []int // see sheaf.Listed
 
 	inputMounts map[string]string // by the names of the inputs
@@ -62,14 +64,17 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 		columns:     len(refs.columns),
 		tuples:      job.Split.TupleInputs() != nil,
 		batched:     job.Split.Batched(),
-		groupColumn: -1,
+		hasItem:     job.Split.HasItem(),
+		hasMixed:    job.IsDownstream() && job.Split.From.Key != nil,
 		inputMounts: map[string]string{},
 	}
 	for _, in := range job.Inputs {
 		t.inputMounts[in.Name] = in.Mount
 	}
-	if t.batched {
-		t.groupColumn = slices.Index(refs.columns, job.Split.GroupBy)
+	if t.hasMixed || job.Split.GroupColumns() != nil {
+		for _, name := range job.Split.Key() {
+			t.keyColumns = append(t.keyColumns, slices.Index(refs.columns, name))
+		}
 	}
 	if job.Split != nil && job.Split.Listed != nil {
 		for i, name := range refs.columns {
@@ -162,6 +167,12 @@ func (t *Task) Expand(partition, attempt uint32, id string, item Item) (config [
 			f = string(t.env[i].appendTo(buf[:0], &v))
 		}
 		env[i] = f
+	}
+	if t.hasMixed {
+		env = slices.DeleteFunc(env, func(entry string) bool {
+			name, value, _ := strings.Cut(entry, "=")
+			return sheaf.IsMixed(value) && (name == "SHEAF_ITEM" || strings.HasPrefix(name, "SHEAF_ROW_"))
+		})
 	}
 	return config, env
 }

@@ -103,6 +103,10 @@ func (t *Task) WorkerRequest(partition, attempt uint32, id string, item Item, sh
 		for k, c := range r.row {
 			q.Row[k] = workerproc.Field{Name: r.columns[k], Value: expand(c)}
 		}
+		if t.hasMixed && r.job.Task.Worker.Items == nil && r.job.Task.Worker.Row == nil {
+			q.Row = slices.DeleteFunc(q.Row, func(f workerproc.Field) bool { return sheaf.IsMixed(f.Value) })
+			q.Items = slices.DeleteFunc(q.Items, sheaf.IsMixed)
+		}
 		if t.batched && len(r.row) > 0 {
 			q.Rows = append(q.Rows, q.Row)
 		}

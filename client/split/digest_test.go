@@ -136,9 +136,10 @@ func TestEachSplitFieldIsWatchedOrNot(t *testing.T) {
 		"GroupBy": {GroupBy: "(.)"}, "Each": {Each: true}, "AllowEmpty": {AllowEmpty: true},
 		"Records": {Records: sheaf.RecordsCSV}, "Header": {Header: 1}, "Stdin": {Stdin: true}, "Separator": {Separator: ";"},
 		"Quotes": {Quotes: sheaf.QuotesNone}, "Listed": {Listed: &sheaf.Listed{}},
-		"NoHeader": {NoHeader: true},
-		// Standing jobs cannot have it.
-		"Limit": {Limit: 1},
+		"NoHeader":  {NoHeader: true},
+		"GroupAlso": {GroupAlso: []string{"n"}}, "Comments": {Comments: new(true)}, "NamedBy": {NamedBy: []string{"n"}},
+		// Standing jobs cannot have these.
+		"Limit": {Limit: 1}, "Ties": {Ties: []sheaf.Tie{{}}},
 		// It acts through SkipDotfiles.
 		"TakesHidden": {TakesHidden: true},
 		// Stored digests include the files that it drops.

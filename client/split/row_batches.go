@@ -1,9 +1,9 @@
 package split
 
 import (
-	"hash/maphash"
 	"slices"
 
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -26,20 +26,19 @@ type rowBatcher struct {
 	samples    *sampleFiles       // nil unless an input has files
 	inputBytes int64
 	stats      shard.Stats
-	rows       int
 
 	valueBytes, keyBytes int64 // of the open batch
 
-	column int    // of group_by, or -1
-	group  string // of the open batch
-	seed   maphash.Seed
-	groups map[uint64]struct{} // hashes of the groups so far
+	groupBy []int    // its columns
+	group   []string // their values in the open batch
 }
 
 func newRowBatcher(job *sheaf.Job, whole *shard.View, sink func(*shard.View) error) *rowBatcher {
 	s := job.Split
-	b := &rowBatcher{split: s, sink: sink, column: slices.Index(s.Columns(), s.GroupBy), seed: maphash.MakeSeed(),
-		groups: map[uint64]struct{}{}}
+	b := &rowBatcher{split: s, sink: sink}
+	for _, name := range s.GroupColumns() {
+		b.groupBy, b.group = append(b.groupBy, slices.Index(s.Columns(), name)), append(b.group, "")
+	}
 	if s.Listed != nil {
 		b.files = shard.NewListedFiles(job)
 	} else {
@@ -49,10 +48,9 @@ func newRowBatcher(job *sheaf.Job, whole *shard.View, sink func(*shard.View) err
 	return b
 }
 
-// add adds the next row, which has that key.
-func (b *rowBatcher) add(row []string, key string) error {
+// add adds the next row, which has that key. The rows of a group follow each other.
+func (b *rowBatcher) add(row rows.Row, key string) error {
 	v := &b.view
-	b.rows++
 	if !b.split.Batched() {
 		if err := b.addAtoms(row); err != nil {
 			return err
@@ -60,18 +58,16 @@ func (b *rowBatcher) add(row []string, key string) error {
 		return b.emit(key)
 	}
 	var size int64
-	for _, value := range row {
+	for _, value := range row.Values {
 		size += int64(len(value))
 	}
-	if b.endsBefore(row, size) {
+	if b.endsBefore(row.Values, size) {
 		if err := b.flush(); err != nil {
 			return err
 		}
 	}
-	if len(v.Keys) == 0 {
-		if err := b.beginGroup(row); err != nil {
-			return err
-		}
+	for i, column := range b.groupBy {
+		b.group[i] = row.Values[column]
 	}
 	if err := b.addAtoms(row); err != nil {
 		return err
@@ -88,46 +84,31 @@ func (b *rowBatcher) add(row []string, key string) error {
 }
 
 // addAtoms adds the atoms of the next row to the view.
-func (b *rowBatcher) addAtoms(row []string) error {
+func (b *rowBatcher) addAtoms(row rows.Row) error {
 	v := &b.view
 	switch {
 	case b.files != nil:
-		a, err := b.files.Atom(row)
+		a, err := b.files.Atom(row.Values)
 		v.Atoms, v.Bytes = append(v.Atoms, a), v.Bytes+a.Size
 		return err
 	case len(v.Keys) > 0:
 		v.Atoms = append(v.Atoms, placeholderAtoms()...)
 	}
-	if b.samples == nil {
+	if v.Atoms = append(v.Atoms, row.Members...); b.samples == nil {
 		return nil
 	}
-	return b.samples.add(v, b.rows, row)
+	return b.samples.add(v, row)
 }
 
 // endsBefore reports whether a row belongs to the next batch.
 func (b *rowBatcher) endsBefore(row []string, size int64) bool {
-	if b.column >= 0 {
-		return row[b.column] != b.group
+	if b.groupBy != nil {
+		return !slices.EqualFunc(b.groupBy, b.group, func(column int, value string) bool { return row[column] == value })
 	}
 	s := b.split
 	isFull := s.BatchSize > 0 && len(b.view.Keys) >= s.BatchSize
 	tooLarge := s.MaxBytes > 0 && b.valueBytes+size > int64(s.MaxBytes)
 	return isFull || tooLarge
-}
-
-// beginGroup rejects a group that has appeared before: its tasks would each see a part, and take it for the whole.
-func (b *rowBatcher) beginGroup(row []string) error {
-	if b.column < 0 {
-		return nil
-	}
-	b.group = row[b.column]
-	sum := maphash.String(b.seed, b.group)
-	if _, seen := b.groups[sum]; seen {
-		return sheaf.Invalid.Errorf("the rows of group %q are not consecutive: row %d continues it", b.group, b.rows).
-			WithField("split.group_by").WithHintf("sort the rows by %q", b.split.GroupBy)
-	}
-	b.groups[sum] = struct{}{}
-	return nil
 }
 
 // flush emits the open batch, if there is one.

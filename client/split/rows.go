@@ -4,31 +4,53 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/rows"
-	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// selectRows returns the rows of a split, up to its limit. stored has those that the servers keep, or is nil.
-func selectRows(ctx context.Context, s *sheaf.Split, stored Rows, sources source.Config) (_ Rows, err error) {
-	all := stored
+// selectRows returns the rows of a job in the order of its partitions, up to its limit. stored has those that the servers keep, or is nil.
+func selectRows(ctx context.Context, job *sheaf.Job, stored Rows, sources source.Config) (all rows.Sequence, err error) {
+	s := job.Split
+	all = func(yield func(rows.Row) error) error { return stored(ctx, yield) }
 	switch {
+	case job.IsDownstream() && stored == nil:
+		return nil, sheaf.Invalid.New("the rows of this job are those of an earlier one").WithField("split.from").
+			WithHint("run that one first")
+	case job.IsDownstream() && s.Glob != "":
+		return withParts(ctx, job, checkRows(ctx, s, all), sources)
+	case job.IsDownstream():
+		return checkRows(ctx, s, all), nil
 	case s.Sheet != nil:
-		if all, err = readSheet(ctx, s, sources); err != nil {
+		if all, err = readSheet(ctx, job, sources); err != nil {
 			return nil, fmt.Errorf("read the rows: %w", err)
 		}
 	case stored == nil || len(s.Sweep) > 0:
-		all = func(_ context.Context, yield func([]string) error) error { return shard.EachRow(s, yield) }
+		all = rows.OfSplit(s)
 	}
-	return func(ctx context.Context, yield func([]string) error) error {
-		return shard.FirstRows(s.Limit, func(yield func([]string) error) error { return all(ctx, yield) }, yield)
-	}, nil
+	return rows.Arrange(job, checkRows(ctx, s, all))
+}
+
+// checkRows ends a sequence at a row that does not fit the split, and when ctx is done.
+func checkRows(ctx context.Context, s *sheaf.Split, all rows.Sequence) rows.Sequence {
+	columns := len(s.Columns())
+	return func(yield func(rows.Row) error) error {
+		return all(func(row rows.Row) error {
+			if len(row.Values) != columns {
+				return sheaf.Invalid.Errorf("row %d has %d values, and the table has %d columns", row.Number, len(row.Values), columns).
+					WithField("split.rows")
+			}
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return yield(row)
+		})
+	}
 }
 
 // readSheet reads a table that another job has written, and returns the columns that the split names.
-func readSheet(ctx context.Context, s *sheaf.Split, sources source.Config) (Rows, error) {
+func readSheet(ctx context.Context, job *sheaf.Job, sources source.Config) (rows.Sequence, error) {
+	s := job.Split
 	src, err := source.Open(s.Sheet.Source, sources)
 	if err != nil {
 		return nil, err
@@ -39,19 +61,19 @@ func readSheet(ctx context.Context, s *sheaf.Split, sources source.Config) (Rows
 		return nil, fmt.Errorf("%s: %w", s.Sheet.Source, err)
 	}
 	defer func() { _ = f.Close() }() // read-only
-	t, err := rows.Read(ctx, s.Sheet.Source+"/"+s.Sheet.Path, f,
-		rows.Options{Settings: dialect.Settings{Separator: s.Separator, Quotes: s.Quotes}, AllowEmpty: s.AllowEmpty})
+	t, err := rows.ReadSheet(ctx, s.Sheet.Source+"/"+s.Sheet.Path, f, job, s.Sheet.Columns)
 	if err != nil {
 		return nil, err
 	}
 	positions, err := t.Select(s.Sheet.Columns)
-	return func(_ context.Context, yield func([]string) error) error {
-		selected := make([]string, len(positions))
+	return func(yield func(rows.Row) error) error {
+		selected, number := make([]string, len(positions)), 0
 		for row := range t.Rows.All() {
 			for i, position := range positions {
 				selected[i] = row[position]
 			}
-			if err := yield(selected); err != nil {
+			number++
+			if err := yield(rows.Row{Number: number, Values: selected}); err != nil {
 				return err
 			}
 		}

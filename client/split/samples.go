@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
@@ -19,16 +21,15 @@ type sampleFiles struct {
 }
 
 // listSampleFiles lists what the rows of a job name. It returns nil if no input has files.
-func listSampleFiles(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config) (*sampleFiles, error) {
+func listSampleFiles(ctx context.Context, job *sheaf.Job, selected rows.Sequence, sources source.Config) (*sampleFiles, error) {
 	inputs := slices.DeleteFunc(slices.Clone(job.Inputs), func(in sheaf.Input) bool { return len(in.FileList()) == 0 })
 	if len(inputs) == 0 {
 		return nil, nil
 	}
-	f, number := &sampleFiles{split: job.Split, inputs: inputs, named: shard.NewNamed(inputs)}, 0
-	err := rows(ctx, func(row []string) error {
-		number++
-		return f.eachPath(number, row, func(in *sheaf.Input, name string) error {
-			f.named.Name(in.Mount + "/" + name)
+	f := &sampleFiles{split: job.Split, inputs: inputs, named: shard.NewNamed(inputs)}
+	err := selected(func(row rows.Row) error {
+		return f.eachFile(row, func(in *sheaf.Input, file sheaf.RowFile) error {
+			f.named.Name(in.Mount + "/" + file.Path)
 			return ctx.Err()
 		})
 	})
@@ -40,6 +41,7 @@ func listSampleFiles(ctx context.Context, job *sheaf.Job, rows Rows, sources sou
 		return nil, err
 	}
 	defer func() { _ = tree.Close() }()
+	tree.Named = f.named.Below
 	if tree.Needs, tree.TakesAnyway = f.named.Descend, f.named.TakesAnyway; job.Reuse {
 		tree.Stamp = f.named.Reads
 	}
@@ -49,27 +51,31 @@ func listSampleFiles(ctx context.Context, job *sheaf.Job, rows Rows, sources sou
 	}))
 }
 
-// eachPath calls visit for each path that a row names. Errors begin with the row's number and its first column.
-func (f *sampleFiles) eachPath(number int, row []string, visit func(in *sheaf.Input, name string) error) error {
+// eachFile calls visit for each path that a row names. Errors begin with the row's number and its name.
+func (f *sampleFiles) eachFile(row rows.Row, visit func(*sheaf.Input, sheaf.RowFile) error) error {
 	columns := f.split.Columns()
 	for i := range f.inputs {
-		names, err := f.inputs[i].RowFiles(columns, row)
-		for ; err == nil && len(names) > 0; names = names[1:] {
-			err = visit(&f.inputs[i], names[0])
+		files, err := f.inputs[i].NamedFiles(columns, row.Values)
+		for ; err == nil && len(files) > 0; files = files[1:] {
+			err = visit(&f.inputs[i], files[0])
 		}
 		if err != nil {
-			return fmt.Errorf("row %d (%s): %w", number, sheaf.NamedValues{{Name: columns[0], Value: row[0]}}, err)
+			return fmt.Errorf("row %d (%s): %w", row.Number, f.split.Identify(f.split.NameValues(sheaf.RowKey(row.Values))), err)
 		}
 	}
 	return nil
 }
 
 // add adds the files of a row to a shard.
-func (f *sampleFiles) add(v *shard.View, number int, row []string) error {
-	return f.eachPath(number, row, func(in *sheaf.Input, name string) error {
-		a, problem := f.named.Atom(in.Mount + "/" + name)
+func (f *sampleFiles) add(v *shard.View, row rows.Row) error {
+	return f.eachFile(row, func(in *sheaf.Input, file sheaf.RowFile) error {
+		a, problem := f.named.Atom(in.Mount + "/" + file.Path)
+		if problem != "" && a.Path == "" && strings.HasPrefix(file.Typed, "/") {
+			return sheaf.Invalid.Errorf("the absolute path %q is not below the source of input %q, or does not exist", file.Typed, in.Name).
+				WithField("files").WithHint(file.SourceHint())
+		}
 		if problem != "" {
-			return sheaf.Invalid.Errorf("%q of input %q %s", name, in.Name, problem).WithField("files").
+			return sheaf.Invalid.Errorf("%q of input %q %s", file.Path, in.Name, problem).WithField("files").
 				WithHint("correct the row, or put the file itself below the source; an empty cell names no file")
 		}
 		v.Atoms, v.Bytes = append(v.Atoms, a), v.Bytes+a.Size
@@ -77,10 +83,11 @@ func (f *sampleFiles) add(v *shard.View, number int, row []string) error {
 	})
 }
 
-// upstreamAtoms returns a directory without content for each input of a job's from. Nodes find the files when a partition begins.
+// upstreamAtoms returns a directory without content for each input of a job's from. Nodes find the files when a partition begins. The
+// rows of a linked job have their members instead.
 func upstreamAtoms(job *sheaf.Job) (atoms []shard.Atom) {
 	for _, in := range job.Inputs {
-		if !job.Split.IsFrom(in.Name) {
+		if !job.Split.IsFrom(in.Name) || job.IsLinked() {
 			continue
 		}
 		a := shard.Atom{Path: in.Mount, Input: in.Name, Dir: true}

@@ -8,13 +8,14 @@ import (
 	"context"
 	"errors"
 
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Rows passes the rows of a job to yield, in order. yield does not keep the slice.
-type Rows func(ctx context.Context, yield func(row []string) error) error
+// Rows passes the rows of a job to yield, in order. yield does not keep the slices.
+type Rows func(ctx context.Context, yield func(rows.Row) error) error
 
 // List lists the inputs of a job and passes its shards to sink, in order. A job without a split has as many
 // shards as its count. The rows of a job come from rows, or from the job itself if rows is nil. Errors are user errors, with their class,

@@ -19,7 +19,7 @@ import (
 // StoredRows returns the rows that the servers hold for a run's table. It resumes an interrupted stream, and compares the rows
 // with the table's digest at the end. A downstream run has no table: the servers derive its rows, and check their number.
 func StoredRows(run sheaf.RunID, table *sheaf.Rows, leader func(context.Context) (wire.ServersClient, uint64, error)) Rows {
-	return func(ctx context.Context, yield func([]string) error) error {
+	return func(ctx context.Context, yield func(rows.Row) error) error {
 		for c := rows.NewChecker(); ; {
 			switch err := readRows(ctx, run, leader, c, yield); status.Code(err) {
 			case codes.OK:
@@ -40,7 +40,7 @@ func InlineRows(job *sheaf.Job, chunks [][]byte) Rows {
 	if len(chunks) == 0 || job.Split == nil || job.Split.Rows == nil && job.Split.From == nil {
 		return nil
 	}
-	return func(_ context.Context, yield func([]string) error) error {
+	return func(_ context.Context, yield func(rows.Row) error) error {
 		c := rows.NewChecker()
 		count, err := shard.Count(chunks)
 		if err == nil {
@@ -55,7 +55,7 @@ func InlineRows(job *sheaf.Job, chunks [][]byte) Rows {
 
 // readRows reads rows until the stream ends.
 func readRows(ctx context.Context, run sheaf.RunID, leader func(context.Context) (wire.ServersClient, uint64, error),
-	c *rows.Checker, yield func([]string) error) error {
+	c *rows.Checker, yield func(rows.Row) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the stream if reading stops early
 	servers, _, err := leader(ctx)
@@ -66,16 +66,30 @@ func readRows(ctx context.Context, run sheaf.RunID, leader func(context.Context)
 	if err != nil {
 		return fmt.Errorf("read the rows of run %s: %w", run, err)
 	}
+	var open [][]byte // the chunks since the last in which a row began: the members of a large group continue in further ones
+	var first, count int
 	for {
 		m, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
+		if err != nil && !errors.Is(err, io.EOF) {
+			return rowsError(run, err)
+		}
+		if err != nil || m.GetCount() > 0 {
+			if err := c.Chunks(open, first, count, yield); err != nil {
+				return err
+			}
+			open, first, count = open[:0], int(m.GetFirst()), int(m.GetCount())
 		}
 		if err != nil {
-			return fmt.Errorf("read the rows of run %s: %w", run, err)
+			return nil
 		}
-		if err := c.Chunk(m.GetData(), int(m.GetFirst()), int(m.GetCount()), yield); err != nil {
-			return err
-		}
+		open = append(open, m.GetData())
 	}
+}
+
+// rowsError describes an error of the stream. An invalid stage will not get its rows by a second attempt.
+func rowsError(run sheaf.RunID, err error) error {
+	if status.Code(err) == codes.InvalidArgument {
+		return sheaf.Invalid.New(status.Convert(err).Message())
+	}
+	return fmt.Errorf("read the rows of run %s: %w", run, err)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
@@ -28,12 +29,8 @@ func listCount(ctx context.Context, job *sheaf.Job, sources source.Config, sink 
 }
 
 // listRows emits a shard for each row or batch of rows, with all inputs or with the files that the rows name.
-func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
-	if rows == nil && job.IsDownstream() {
-		return shard.Stats{}, sheaf.Invalid.New("the partitions of this job are those of an earlier one").WithField("split.from").
-			WithHint("run that one first")
-	}
-	rows, err := selectRows(ctx, job.Split, rows, sources)
+func listRows(ctx context.Context, job *sheaf.Job, stored Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
+	selected, err := selectRows(ctx, job, stored, sources)
 	if err != nil {
 		return shard.Stats{}, err
 	}
@@ -46,22 +43,15 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 	if v.Atoms = append(v.Atoms, upstreamAtoms(job)...); len(v.Atoms) == 0 {
 		v.Atoms = placeholderAtoms()
 	}
-	columns, n := len(job.Split.Columns()), 0
+	n := 0
 	batches := newRowBatcher(job, v, sink)
-	if batches.samples, err = listSampleFiles(ctx, job, rows, sources); err != nil {
+	if batches.samples, err = listSampleFiles(ctx, job, selected, sources); err != nil {
 		return shard.Stats{}, err
 	}
-	err = rows(ctx, func(row []string) error {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if len(row) != columns {
-			return sheaf.Invalid.Errorf("row %d has %d values, and the table has %d columns", n+1, len(row), columns).
-				WithField("split.rows")
-		}
-		key := sheaf.RowKey(row)
+	err = selected(func(row rows.Row) error {
+		key := sheaf.RowKey(row.Values)
 		if len(key) > sheaf.MaxRowKey {
-			return sheaf.TooLarge.Errorf("row %d is %d bytes long", n+1, len(key)).WithField("split.rows").
+			return sheaf.TooLarge.Errorf("row %d is %d bytes long", row.Number, len(key)).WithField("split.rows").
 				WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the row")
 		}
 		n++

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
@@ -101,15 +102,18 @@ func TestUploadRows(t *testing.T) {
 
 func TestInvalidRows(t *testing.T) {
 	broken := errors.New("broken")
-	for want, rows := range map[string]Rows{
-		"row 1 has 1 values": func(_ context.Context, yield func([]string) error) error { return yield([]string{"a"}) },
-		"bytes long": func(_ context.Context, yield func([]string) error) error {
-			return yield([]string{"a", strings.Repeat("b", sheaf.MaxRowKey)})
-		},
-		"no rows": func(context.Context, func([]string) error) error { return nil },
-		"broken":  func(context.Context, func([]string) error) error { return broken },
+	one := func(values ...string) Rows {
+		return func(_ context.Context, yield func(rows.Row) error) error {
+			return yield(rows.Row{Number: 1, Values: values})
+		}
+	}
+	for want, stored := range map[string]Rows{
+		"row 1 has 1 values": one("a"),
+		"bytes long":         one("a", strings.Repeat("b", sheaf.MaxRowKey)),
+		"no rows":            func(context.Context, func(rows.Row) error) error { return nil },
+		"broken":             func(context.Context, func(rows.Row) error) error { return broken },
 	} {
-		_, err := List(t.Context(), tableJob(t.TempDir(), []string{"a", "b"}), rows, source.Config{Files: []source.Root{{Path: "/"}}},
+		_, err := List(t.Context(), tableJob(t.TempDir(), []string{"a", "b"}), stored, source.Config{Files: []source.Root{{Path: "/"}}},
 			func(*shard.View) error { return nil })
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -44,9 +46,32 @@ func (r *Runner) applyLimit(jobs []*sheaf.Job) error {
 		return exit.Usagef("-limit finds nothing to cut: no job splits rows, or files of its own\nleave it out")
 	}
 	for _, job := range withSamples {
-		job.Split.Limit = r.Limit
+		if err := r.limit(job, jobs); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// limit cuts a first job after its first samples. It says how many rows those are, if stages tie rows together.
+func (r *Runner) limit(job *sheaf.Job, jobs []*sheaf.Job) error {
+	s, ties := job.Split, jobspec.Ties(job, jobs)
+	if !s.HasRows() { // a tie of items joins each with itself
+		if slices.ContainsFunc(ties, func(t sheaf.Tie) bool { return t.Own == nil }) {
+			r.UI.Warnf("-limit takes all files of job %q, because a later stage reads them together", job.Name)
+		} else {
+			s.Limit = r.Limit
+		}
+		return nil
+	}
+	if s.Limit, s.Ties = r.Limit, ties; s.Sheet != nil || ties == nil && s.GroupBy == "" {
+		return nil
+	}
+	taken, err := rows.TrialKeys(s)
+	if err == nil {
+		r.UI.Notef("-limit %d takes %s of job %q, with those that belong together", r.Limit, phrase.Count(len(taken), "row"), job.Name)
+	}
+	return err
 }
 
 // shareParallelism applies -j to a job. All stages of its samples count together.

@@ -92,7 +92,7 @@ func cutComments(name string, text []byte) (rest []byte, lines int) {
 }
 
 // maxTitleLines is how many lines may precede a header that has the required names.
-const maxTitleLines = 9
+const maxTitleLines = 100
 
 // cutTitle removes the lines above the first one that has all required names, and returns how many that were.
 func cutTitle(text []byte, o Options) (rest []byte, lines int) {
@@ -184,12 +184,17 @@ func (t *csvReader) readAll() (blocks [][]byte, err error) {
 // record handles the record that was just scanned.
 func (t *csvReader) record() error {
 	s, line := t.scanner, t.scanner.RecordLine
+	row, ok := s.Values(t.row[:0])
+	t.row = row
+	if t.out.Columns != nil && len(row) > 0 && s.Malformed.Count == 0 {
+		if isComment, err := t.isComment(line, row[0]); isComment {
+			return err
+		}
+	}
 	if s.Malformed.Count > 0 {
 		return t.invalid(line, fmt.Sprintf("the quoted value that begins in line %d does not end properly", s.Malformed.Line),
 			`write a quote in it as in "5"" disk"; or if quotes are text in this file, set quotes = "none" (-quotes none)`)
 	}
-	row, ok := s.Values(t.row[:0])
-	t.row = row
 	if !ok {
 		return t.longRow(line)
 	}

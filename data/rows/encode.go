@@ -1,5 +1,5 @@
 // Package rows handles tables with a row for each partition of a run. It reads them as spreadsheets and programs save
-// them, and encodes them in chunks for the servers' log.
+// them, encodes them in chunks for the servers' log, and derives the rows of a stage from those upstream.
 package rows
 
 import (
@@ -104,12 +104,12 @@ func NewChecker() *Checker { return &Checker{sum: sha256.New()} }
 func (c *Checker) Next() int { return c.next }
 
 // Chunk is Chunks for a single chunk.
-func (c *Checker) Chunk(data []byte, first, count int, yield func(row []string) error) error {
+func (c *Checker) Chunk(data []byte, first, count int, yield func(Row) error) error {
 	return c.Chunks([][]byte{data}, first, count, yield)
 }
 
 // Chunks passes the rows of consecutive chunks to yield. It skips rows that it has passed on before.
-func (c *Checker) Chunks(data [][]byte, first, count int, yield func(row []string) error) error {
+func (c *Checker) Chunks(data [][]byte, first, count int, yield func(Row) error) error {
 	if first > c.next {
 		return sheaf.Internal.Errorf("the table continues with row %d, and row %d is next", first, c.next)
 	}
@@ -120,7 +120,11 @@ func (c *Checker) Chunks(data [][]byte, first, count int, yield func(row []strin
 		c.line = append(append(c.line[:0], v.Key...), '\n')
 		_, _ = c.sum.Write(c.line)
 		c.next++
-		return yield(sheaf.RowValues(v.Key))
+		row := Row{Number: c.next, Values: sheaf.RowValues(v.Key)}
+		if v.Atoms[0].Input != "" {
+			row.Members = v.Atoms
+		}
+		return yield(row)
 	})
 }
 

@@ -26,9 +26,9 @@ func TestEncode(t *testing.T) {
 	c := NewChecker()
 	n := 0
 	for _, k := range slices.Concat(e.Chunks[:2], e.Chunks[1:]) { // a stream that broke repeats a chunk
-		if err := c.Chunk(k.Data, k.First, k.Count, func(row []string) error {
-			if !slices.Equal(row, table.Values[n]) {
-				t.Fatalf("row %d: got %q, want %q", n, row, table.Values[n])
+		if err := c.Chunk(k.Data, k.First, k.Count, func(row Row) error {
+			if !slices.Equal(row.Values, table.Values[n]) {
+				t.Fatalf("row %d: got %q, want %q", n, row.Values, table.Values[n])
 			}
 			n++
 			return nil

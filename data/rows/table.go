@@ -48,7 +48,20 @@ type Options struct {
 	Names []string
 	// Required are those of them that only the table can have. The header is the first line that has them all.
 	Required []string
+
+	// Comments says what a row is that begins with #, below the header.
+	Comments Comments
 }
+
+// Comments is how rows that begin with # are read.
+type Comments int
+
+// The ways.
+const (
+	KeepComments Comments = iota
+	DropComments
+	RejectComments
+)
 
 // Table is a table as it was read from a file.
 type Table struct {
@@ -249,6 +262,18 @@ func (r *reader) add(line int64, row [][]byte) error {
 	return r.pack(row)
 }
 
+// isComment reports whether a row with this first value is left out, or is an error.
+func (r *reader) isComment(line int64, first []byte) (bool, error) {
+	if r.options.Comments == KeepComments || !bytes.HasPrefix(first, []byte("#")) {
+		return false, nil
+	}
+	if r.options.Comments == DropComments {
+		return true, nil
+	}
+	return true, r.invalid(line, fmt.Sprintf("%.40q begins with #, so this row may be a comment or a sample", first),
+		"set comments = true in the split to drop such rows, or comments = false to keep them")
+}
+
 // notText returns the error about a value that is not UTF-8. Values that end with NUL bytes are names of files, not cells of a sheet.
 func (r *reader) notText(line int64, column int, value []byte) error {
 	if r.options.Null {
@@ -316,6 +341,9 @@ func (r *reader) readList(end byte) error {
 			warned = true
 		}
 		row[0] = text
+		if isComment, err := r.isComment(line, text); isComment {
+			return err
+		}
 		return r.add(line, row)
 	})
 }

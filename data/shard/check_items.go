@@ -12,28 +12,26 @@ import (
 // checkValues checks a split whose partitions have the values of a row or a combination, and all inputs.
 func checkValues(s *sheaf.Split) error {
 	name := "rows"
-	if len(s.Sweep) > 0 {
-		name = "sweep"
-	} else if s.From != nil {
+	if s.From != nil {
 		name = "from"
+	} else if len(s.Sweep) > 0 {
+		name = "sweep"
 	}
 	for _, x := range []struct {
 		name string
 		set  bool
 	}{
 		{"base_path", s.BasePath != ""},
-		{"glob", s.Glob != ""},
-		{"match", s.Match != ""},
+		{"glob", s.Glob != "" && s.From == nil},
+		{"match", s.Match != "" && (s.From == nil || s.Glob == "")},
 		{"partitions", s.Partitions != 0},
 		{"stable", s.Stable},
 		{"combine", s.Combine != nil},
 		{"each", s.Each},
 		{"records", s.Records != ""},
 		{"rows", (s.Rows != nil || s.Sheet != nil) && name != "rows" || s.Rows != nil && s.Sheet != nil},
-		{"from", s.From != nil && name != "from"},
 		{"batch_size", s.From != nil && s.BatchSize > 1},
 		{"max_bytes", s.From != nil && s.MaxBytes != 0},
-		{"group_by", s.From != nil && s.GroupBy != ""},
 	} {
 		if x.set {
 			return invalid("split."+x.name, fmt.Sprintf("%s cannot be used together with %s", x.name, name),
@@ -43,26 +41,51 @@ func checkValues(s *sheaf.Split) error {
 	if err := checkGroupColumn(s); err != nil {
 		return err
 	}
-	if name == "sweep" {
-		_, err := NewSweep(s.Sweep)
-		return err
+	if len(s.Sweep) > 0 {
+		if _, err := NewSweep(s.Sweep); err != nil {
+			return err
+		}
+	}
+	if s.Glob != "" {
+		if len(s.Sweep) > 0 || s.GroupBy != "" || len(s.From.Inputs) > 1 {
+			return invalid("split.glob", "the glob of a stage cannot be used together with sweep, group_by or a second input in from",
+				"do that in the next stage")
+		}
+		if _, err := PartRule(s); err != nil {
+			return err
+		}
 	}
 	return checkColumns("rows", "column", s.Columns())
 }
 
 // checkGroupColumn checks the group_by of a split with values.
 func checkGroupColumn(s *sheaf.Split) error {
-	switch columns := s.Columns(); {
-	case s.GroupBy == "":
-	case s.BatchSize > 1 || s.MaxBytes != 0:
+	columns, by := s.Columns(), s.GroupColumns()
+	if by != nil && (s.BatchSize > 1 || s.MaxBytes != 0) {
 		return invalid("split.group_by", "group_by of rows cannot be used together with batch_size or max_bytes",
 			"keep one: each group is one partition")
-	case len(columns) > 0 && !slices.Contains(columns, s.GroupBy):
-		return invalid("split.group_by", fmt.Sprintf("group_by %q is not a column", s.GroupBy),
-			cmp.Or(ListHint(columns), "with rows or a sweep, it names one of "+strings.Join(columns, ", ")))
+	}
+	for i, name := range by {
+		switch {
+		case slices.Index(by, name) < i:
+			return invalid("split.group_by", fmt.Sprintf("group_by names %q twice", name), "keep one")
+		case len(columns) > 0 && !slices.Contains(columns, name):
+			return invalid("split.group_by", fmt.Sprintf("group_by %q is not a column", name),
+				cmp.Or(ListHint(columns), "with rows, a sweep or from, it names one of "+strings.Join(columns, ", ")))
+		}
 	}
 	return nil
 }
+
+// PartRule returns the rule for the glob of a stage. It applies to the output of one partition, mounted at [PartMount].
+func PartRule(s *sheaf.Split) (*Rule, error) {
+	return Compile(&sheaf.Job{Inputs: []sheaf.Input{{Name: sheaf.PartColumn, Mount: PartMount}},
+		Split: &sheaf.Split{BasePath: PartMount, Glob: s.Glob, Match: s.Match, BatchSize: 1, AllowEmpty: true,
+			SkipHidden: s.SkipHidden, SkipDotfiles: s.SkipDotfiles}})
+}
+
+// PartMount is the base of the paths that a [PartRule] gets.
+const PartMount = "/" + sheaf.PartColumn
 
 // ListHint returns the hint for a missing column if the columns are those of a file that was read as a list of lines, and "" otherwise.
 func ListHint(columns []string) string {

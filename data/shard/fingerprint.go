@@ -53,10 +53,10 @@ func NewFingerprinter(job *sheaf.Job) *Fingerprinter {
 		f.items = s.Each || s.Columns() != nil
 		f.setColumns(s.Columns(), job.UsedColumns())
 		if s.Batched() && s.Columns() != nil {
-			f.batch = sheaf.RowKey(append([]string{s.GroupBy}, s.Columns()...))
+			f.batch = sheaf.RowKey(slices.Concat([]string{s.GroupBy}, s.GroupAlso, s.Columns()))
 		}
 		if f.projects = job.HasSamples(); f.projects && f.batch != "" {
-			f.batch = sheaf.RowKey([]string{s.GroupBy})
+			f.batch = sheaf.RowKey(append([]string{s.GroupBy}, s.GroupAlso...))
 		}
 	}
 	for _, in := range job.Inputs {
@@ -91,6 +91,9 @@ func (f *Fingerprinter) putRow(key string) {
 	f.putUint(uint64(len(f.columns)))
 	for i, c := range f.columns {
 		f.putString(f.names[i])
+		if sheaf.IsMixed(row[c]) {
+			row[c] = sheaf.Mixed // the rest has the numbers of rows
+		}
 		f.putString(row[c])
 	}
 }
@@ -138,7 +141,7 @@ func (f *Fingerprinter) Fingerprint(v *View) Fingerprint {
 			kind |= kindEnds
 			end++
 		}
-		tag, global := a.Tag, a.Tag != "" && !a.Dir
+		tag, global := memberPrint(a.Tag), a.Tag != "" && !a.Dir
 		if sheaf.IsPiece(tag) {
 			tag, global = sheaf.PieceContent(tag)
 		}

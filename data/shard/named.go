@@ -47,6 +47,16 @@ func (n *Named) Name(p string) {
 	}
 }
 
+// Below returns the named paths below a directory, relative to it, in any order.
+func (n *Named) Below(dir string) (paths []string) {
+	for p := range n.paths {
+		if rest, isBelow := strings.CutPrefix(p, dir+"/"); isBelow {
+			paths = append(paths, rest)
+		}
+	}
+	return paths
+}
+
 func parentOf(p string) string { return p[:max(1, strings.LastIndexByte(p, '/'))] }
 
 // enclosing returns the innermost named path that is p or above it, or "".

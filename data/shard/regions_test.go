@@ -50,6 +50,7 @@ func TestSplitSettingsOverRegions(t *testing.T) {
 	for _, fields := range []string{
 		"Glob GroupBy Partitions",              // RegionWarnings
 		"Combine Rows Sweep Listed From Sheet", // rejected at submission
+		"GroupAlso Comments Ties NamedBy",      // apply only to rows
 		"Limit",                                // cuts the listing of each region
 		"BasePath AllowEmpty",                  // ListingJob, CheckRegions
 		"BatchSize MaxBytes Stable",            // limits, which still hold

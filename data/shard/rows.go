@@ -1,8 +1,6 @@
 package shard
 
 import (
-	"errors"
-
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -21,19 +19,4 @@ func EachRow(s *sheaf.Split, yield func(row []string) error) error {
 		}
 	}
 	return nil
-}
-
-// FirstRows passes the first n rows of each to yield, or all if n is 0.
-func FirstRows(n int, each func(yield func([]string) error) error, yield func(row []string) error) error {
-	passed := 0
-	err := each(func(row []string) error {
-		if passed++; n > 0 && passed > n {
-			return ErrEnough
-		}
-		return yield(row)
-	})
-	if errors.Is(err, ErrEnough) {
-		return nil
-	}
-	return err
 }

@@ -90,6 +90,10 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 	if s.HasRows() {
 		return r, userErrors(checkValues(s), checkListed(job))
 	}
+	if len(s.GroupAlso) > 0 {
+		return r, userErrors(invalid("split.group_by", "group_by is a list of columns, and the split has no rows",
+			"write one regular expression, whose captures are the key"))
+	}
 	err := errors.Join(checkListed(job), checkEach(s), r.checkBatching(), r.setGroups(s.GroupBy, s.Combine != nil))
 	if s.Each && !s.Batched() {
 		r.batch = 1

@@ -137,6 +137,9 @@ func newRun(first, last int64, width int) valueRun {
 	return r
 }
 
+// Len returns the number of combinations. Without parameters there is one.
+func (s *Sweep) Len() int { return s.total }
+
 // Each passes the combinations to yield, in order. yield must not keep the slice.
 func (s *Sweep) Each(yield func(values []string) error) error {
 	row := make([]string, len(s.params))

@@ -37,6 +37,8 @@ func Open(rawURL string, cfg Config) (Source, error) {
 // OpenInput is [Open] for an input of a job.
 func OpenInput(in sheaf.Input, cfg Config) (Source, error) {
 	switch {
+	case in.IsWebDir():
+		return Open(in.Source+"#dir", cfg)
 	case !in.Latest:
 		src, err := Open(in.Source, cfg)
 		if files, ok := src.(*fileSource); ok && in.ByContent {

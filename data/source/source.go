@@ -89,6 +89,9 @@ type Scope struct {
 	// called concurrently. The directory itself is always listed.
 	Descend func(dir string) bool
 
+	// Named, if set, returns the only paths that are wanted. A source that cannot list its files looks up those.
+	Named func() []string
+
 	// Needs reports whether an entry, given relative to the root, can matter as a file or as a directory; nil means that all can. A source
 	// that would have to fetch another entry lists only its path, with the kind 0.
 	Needs func(path string) bool
@@ -130,9 +133,9 @@ type Config struct {
 	Versions *VersionTable
 	Stamping Stamping
 
-	// Partition opens what one partition has committed to the output at a job:// URL, also while its run continues. It need not be closed.
-	Partition func(rawURL string, partition int) Source
-	// Keep copies what an attempt on this node has written to such an output into the cache, where Partition finds it.
+	// Members opens what some partitions have committed as one directory, also while their runs continue. It need not be closed.
+	Members func([]Member) Source
+	// Keep copies what an attempt on this node has written to the output at a job:// URL into the cache, where Members finds it.
 	Keep func(ctx context.Context, rawURL string, partition int, attempt uint32, digest []byte) error
 
 	// TaskEnv has the variables that exec tasks inherit on this node, as NAME=value. They say where a task's programs are.
@@ -180,6 +183,16 @@ func (c Config) For(namespace string) Config {
 		return c
 	}
 	return c.PerNamespace(namespace)
+}
+
+// Member is what one partition has committed to an output.
+type Member struct {
+	URL       string // job://, with the ID of the run
+	Partition int
+	Prefix    string // is put before each top-level name
+	Only      string // if set, the one file or directory to take
+	// IfEmpty, if set, is the error of a listing in which this member has no file.
+	IfEmpty error
 }
 
 // Published reads results that jobs have published.

@@ -17,6 +17,8 @@ type Tree struct {
 	Stamp func(path string) bool
 	// Needs is [Scope.Needs] for all walks, with absolute paths.
 	Needs func(path string) bool
+	// Named, if set, returns [Scope.Named] for the directory of a mount.
+	Named func(dir string) []string
 	// TakesAnyway is [Scope.TakesAnyway] for all walks, with absolute paths.
 	TakesAnyway func(link, target string) bool
 	// SkipClosed is [Scope.SkipClosed] for all walks.
@@ -114,6 +116,9 @@ func (t *Tree) Walk(ctx context.Context, descend func(dir string) bool, yield fu
 				scope.TakesAnyway = func(link, target string) bool {
 					return t.TakesAnyway(path.Join(mount, link), path.Join(mount, target))
 				}
+			}
+			if t.Named != nil {
+				scope.Named = func() []string { return t.Named(s.path) }
 			}
 			if t.Prefix != nil {
 				scope.Prefix = t.Prefix(t.inputs[s.input].Mount)

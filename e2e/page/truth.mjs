@@ -256,6 +256,23 @@ const steps = {
     await waitForText(dialog(page), 'no number');
   },
 
+  async 'a skipped group leads to the lane that failed'() {
+    write('groups/lanes.csv', 'sample,lane\nliver,l1\nlung,l2\nlung,broken\n');
+    const stage = (name, from, split) => jobspec(name, 'cat i/* > o/${item.number}', `input "i" { source = "job://${from}/o" }\nsplit {\nfrom = "i"\n${split}\n}\noutput "o" {}`);
+    write('groups/all.hcl', jobspec('align', 'echo ${row.lane} | tee o/${row.lane} | grep -v broken || { echo cannot align >&2; exit 1; }',
+      `split { rows = "lanes.csv" }\noutput "o" {}\n${once}`) + stage('merge', 'align', 'group_by = "sample"') + stage('call', 'merge', 'sweep = { chr = ["X", "Y"] }'));
+    const page = await open('/ui/new');
+    await page.getByLabel('Or their folder').setInputFiles(DIR + '/groups');
+    await waitForText(page, '1 file chosen');
+    await button(page, 'Run…').click();
+    await waitForText(dialog(page), 'It follows align');
+    await button(dialog(page), 'Run').click();
+    const cell = (name) => page.getByRole('cell', { name, exact: true });
+    for (const name of ['align l2 succeeded', 'align broken failed', 'merge liver succeeded', 'merge lung skipped', 'call liver Y succeeded']) await cell(name).waitFor();
+    await cell('call lung X skipped').getByRole('link').click();
+    await waitForText(dialog(page), 'cannot align');
+  },
+
   async 'words find runs, and a wrong field is named'() {
     submit('-id Invoice-for-March', 'invoice', 'true');
     const page = await open('/ui/');

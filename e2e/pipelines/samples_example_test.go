@@ -16,23 +16,15 @@ import (
 func TestSamplesExample(t *testing.T) {
 	t.Parallel()
 	p, channels := newProject(t), harness.TempDir(t)
-	example := os.DirFS("../../examples/samples")
-	err := fs.WalkDir(example, ".", func(name string, e fs.DirEntry, err error) error {
-		if err == nil && !e.IsDir() {
-			p.write(name, harness.ReadFile(t, "../../examples/samples", name))
-		}
-		return err
-	})
+	commands, want := p.copyExample("samples")
 	micromamba, lookErr := exec.LookPath("micromamba")
-	if err := errors.Join(err, lookErr, os.CopyFS(channels, os.DirFS("../../bin/tools/conda"))); err != nil {
+	if err := errors.Join(lookErr, os.CopyFS(channels, os.DirFS("../../bin/tools/conda"))); err != nil {
 		t.Fatalf("%v; `make system-tools` installs what this test needs", err)
 	}
 	p.write("bin/micromamba", "#!")
 	harness.WriteFile(t, filepath.Join(p.dir, "bin/micromamba"), harness.ReadFile(t, micromamba))
 	p.write(home+".condarc", "channel_alias: file://"+channels+"\n")
 
-	readme := strings.Split(harness.ReadFile(t, p.dir, "README.md"), "```")
-	commands, want := strings.TrimPrefix(readme[1], "sh\n"), strings.TrimPrefix(readme[3], "text\n…\n")
 	released := strings.ReplaceAll(commands, "job run -on local -resume", "run") // as in the manual of 0.10.0
 	for _, script := range []string{released + "rm -r result", commands} {
 		if got := p.script(script); got != want {
@@ -53,4 +45,20 @@ func TestSamplesExample(t *testing.T) {
 		diff -r report result/summary/report
 		diff -r counts result/count/counts
 		for bam in bam/*; do samtools view "$bam" > want; samtools view "result/align/$bam" > got; test -s got; cmp want got; done`)
+}
+
+// copyExample makes the project a copy of an example. It returns the commands of its README, and the end of their output.
+func (p *project) copyExample(name string) (commands, output string) {
+	dir := filepath.Join("../../examples", name)
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() {
+			p.write(name, harness.ReadFile(p.t, dir, name))
+		}
+		return err
+	})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	readme := strings.Split(harness.ReadFile(p.t, p.dir, "README.md"), "```")
+	return strings.TrimPrefix(readme[1], "sh\n"), strings.TrimPrefix(readme[3], "text\n…\n")
 }

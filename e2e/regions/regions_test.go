@@ -23,6 +23,7 @@ func TestRegions(t *testing.T) {
 		{"a schedule over regions", standingOverRegions, false},
 		{"files of several regions", filesOverRegions, false},
 		{"samples in several regions", samplesOverRegions, false},
+		{"groups in several regions", groupsOverRegions, false},
 		{"large outputs in another region", largeOutputsElsewhere, false},
 		{"workers in another region", workersElsewhere, false},
 		{"warnings of another region", warningsFromElsewhere, false},

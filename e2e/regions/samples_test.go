@@ -53,3 +53,31 @@ func samplesOverRegions(f *federation, t *testing.T) {
 		}
 	}
 }
+
+// groupsOverRegions: stages in another region gather lanes from home, pair samples, and scatter over the files of an output.
+func groupsOverRegions(f *federation, t *testing.T) {
+	dir := t.TempDir()
+	const abroad = "multiregion {\n region \"eu\" {}\n}\n"
+	stage := func(name, from, split, script, more string) string {
+		return fmt.Sprintf("job %q {\n input \"i\" { source = \"job://%s/o\" }\n split {\n%s\n}\n shell = %q\n%s\n"+
+			"output \"o\" { on_conflict = \"rename\" }\n}\n", name, from, split, script, more)
+	}
+	harness.WriteFile(t, filepath.Join(dir, "p.hcl"), `job "groups-1" {
+  split { rows = "samples.csv" }
+  shell = "echo ${row.lane} > o/x"
+  output "o" { intermediate = true }
+}
+`+stage("groups-2", "groups-1", "from = \"i\"\ngroup_by = \"sample\"", "cp i/* o/", abroad)+
+		stage("groups-3", "groups-2", "from = \"i\"\nglob = \"*\"", "echo $(cat i/*) $(echo ${node.name} | cut -c 1-2) > o/x", abroad)+
+		stage("groups-4", "groups-3", "from = [\"i\", \"c\"]\ngroup_by = \"sample\"", "echo $(cat i/* c/*) > o/${row.sample}",
+			abroad+"input \"c\" {\n source = \"job://groups-2/o\"\n where = { sample = \"${row.control}\" }\n}"))
+	harness.WriteFile(t, filepath.Join(dir, "samples.csv"), "sample,control,lane\na,b,1\nb,a,2\na,b,3\n")
+	if _, err := f.command(f.us.Clients[0], "job", "run", "-o", dir+"/out", dir+"/p.hcl"); err != nil {
+		t.Fatal(err)
+	}
+	for sample, want := range map[string]string{"a": "1 eu 3 eu 2\n", "b": "2 eu 1 3\n"} {
+		if got := harness.ReadFile(t, dir, "out/groups-4/o/"+sample); got != want {
+			t.Errorf("%s: got %q, want %q", sample, got, want)
+		}
+	}
+}

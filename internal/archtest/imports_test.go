@@ -21,7 +21,7 @@ const module = "github.com/sheaf-run/agent/"
 var mayImport = map[string][]string{
 	"sheaf": {},
 	"api":   {"sheaf"},
-	"jobspec": {"sheaf", "sheaf/schemes", "data/shard", "internal/cron", "jobspec/shellscript", "sheaf/workdir",
+	"jobspec": {"sheaf", "sheaf/schemes", "data/shard", "data/rows", "internal/cron", "jobspec/shellscript", "sheaf/workdir",
 		"internal/hostpath", "examples"},
 	"jobspec/bacalhau": {"sheaf", "jobspec"},
 	"data/source": {"sheaf", "sheaf/schemes", "internal/wait", "data/source", "data/symlink", "data/decompress",
@@ -87,7 +87,7 @@ var mayImport = map[string][]string{
 		"internal/errorline", "internal/network/membership"},
 	"server/reuse": {"sheaf", "data/shard", "server/state", "server/fsm", "server/control", "server/outputs", "internal",
 		"jobspec/shellscript"},
-	"server/outputs": {"sheaf", "data/shard", "server/state", "internal/network/wire"},
+	"server/outputs": {"sheaf", "data/shard", "data/rows", "server/state", "internal/network/wire"},
 	"server/runlist": {"sheaf", "server/state"},
 	"server/fsm": {"sheaf", "server/match", "server/state", "server/fsm", "internal/network/wire", "internal/level", "internal/cron",
 		"internal/network/delivery", "internal/errorline"},

@@ -1,6 +1,10 @@
 package level
 
-import "github.com/sheaf-run/agent/sheaf"
+import (
+	"slices"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
 
 // JobFeature is something in a job that agents below a level would ignore.
 type JobFeature struct {
@@ -12,6 +16,9 @@ type JobFeature struct {
 // JobFeatures are those above the [Floor], the highest level first. A default must not be one, because pools, regions and returning
 // clients may still be at the floor.
 var JobFeatures = []JobFeature{
+	{Groups, "stages that gather, pair or scatter", (*sheaf.Job).UsesGroups},
+	{Groups, "sheets with comments", func(j *sheaf.Job) bool { return j.Split != nil && j.Split.Comments != nil }},
+	{Groups, "files of rows on a web server", func(j *sheaf.Job) bool { return slices.ContainsFunc(j.Inputs, sheaf.Input.IsWebDir) }},
 	{Versions, "jobs with by_time", func(j *sheaf.Job) bool { return j.ByTime }},
 }
 

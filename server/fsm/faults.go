@@ -11,6 +11,7 @@ const (
 	faultStaleCopy   = "stalecopy"   // an output that is made again counts the copy of the earlier one
 
 	faultAnyInput       = "anyinput"       // a downstream partition reuses an output whatever that has read
+	faultLateSearch     = "latesearch"     // groups are searched after all changes of an entry, so two lost members hide each other
 	faultKeepOutdated   = "keepoutdated"   // an attempt continues although its input was replaced
 	faultKeepCandidates = "keepcandidates" // a downstream run keeps outputs that it has not reused
 )

@@ -127,6 +127,7 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 // step applies one command.
 type step struct {
 	*state.Txn
+	lateSearches  []func() // only with faultLateSearch
 	reply         Reply
 	feasibleCount map[sheaf.RunID]int // number of nodes that can take a run, by run
 	// quotaUsed is what namespaces with a limit use, with the placements so far.

@@ -152,6 +152,11 @@ func (s *step) sealManifest(c *SealManifest) error {
 	if r.Spread != nil && !s.finishListing(r, k) {
 		return nil
 	}
+	if r.IsDownstream() {
+		if err := s.LoadLinks(r); err != nil {
+			return err
+		}
+	}
 	if err := s.dropRows(r); err != nil {
 		return err
 	}
@@ -198,11 +203,12 @@ func (s *step) sealDraft(r *state.RunTxn, k *wire.ManifestSeal) error {
 	if r.Job.Split == nil && int(parts) != r.Job.Count {
 		return sheaf.Invalid.Errorf("the manifest of run %s has %d partitions, and its count is %d", k.Run, parts, r.Job.Count)
 	}
-	if s := r.Job.Split; s != nil && s.Rows != nil && r.Share == nil && !s.Batched() && int(parts) != s.Limited(s.Rows.Count) {
+	if s := r.Job.Split; s != nil && s.Rows != nil && r.Share == nil && !s.Batched() && s.Ties == nil &&
+		int(parts) != s.Limited(s.Rows.Count) {
 		return sheaf.Invalid.Errorf("the manifest of run %s has %d partitions, and its table has %d rows", k.Run, parts, s.Rows.Count)
 	}
 	for _, id := range r.Stage.Upstream {
-		if up := s.Peek(id).Partitions; up == nil || up.Len() != int(parts) {
+		if up := s.Peek(id).Partitions; up == nil || up.Len() != int(parts) && !r.Job.IsLinked() {
 			return sheaf.Invalid.Errorf("the manifest of run %s has %d partitions, unlike run %s", k.Run, parts, id)
 		}
 	}

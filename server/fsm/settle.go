@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -43,20 +44,82 @@ func (s *step) unsettle(r *state.RunTxn, rows sheaf.Range) {
 	}
 }
 
-// unsettleBelow notes the same partitions in the stages after a run.
+// unsettleBelow notes the partitions that read some of a run in the stages after it. Call it right after these were committed, or after one
+// has lost its output: later, two members of a group that were lost together would hide each other.
 func (s *step) unsettleBelow(up *state.RunTxn, rows sheaf.Range) {
 	for _, id := range up.Dependents {
-		if r := s.Run(id); r != nil && slices.Contains(r.Stage.Upstream, up.ID) {
+		r := s.Run(id)
+		switch {
+		case r == nil || !slices.Contains(r.Stage.Upstream, up.ID):
+		case rows == allRows || r.Links == nil:
 			s.unsettle(r, rows)
+		default:
+			for k, link := range r.Links {
+				if r.Stage.Upstream[k] == up.ID {
+					s.atOnce(func() { s.unsettleReaders(r, link, up.Table().View(), rows) })
+				}
+			}
 		}
 	}
+}
+
+// atOnce runs a search, unless a planted fault puts it off until the entry has made all its changes.
+func (s *step) atOnce(search func()) {
+	if PlantedFault == faultLateSearch {
+		s.lateSearches = append(s.lateSearches, search)
+	} else {
+		search()
+	}
+}
+
+// unsettleReaders notes the readers of the groups that some upstream partitions have completed, or were the first to leave.
+func (s *step) unsettleReaders(r *state.RunTxn, link *state.Link, up *table.Table, rows sheaf.Range) {
+	var searched map[uint32]bool
+	for member := rows.First; member <= rows.Last; member++ {
+		group := link.Group(member)
+		if members := link.Members(group); len(members) > 1 {
+			if searched[group] {
+				continue
+			}
+			if member < rows.Last {
+				if searched == nil {
+					searched = map[uint32]bool{}
+				}
+				searched[group] = true
+			}
+			if missesAnother(up, members, member) {
+				continue
+			}
+		}
+		for _, reader := range link.Readers(group) {
+			s.unsettle(r, oneRow(int(reader)))
+		}
+	}
+}
+
+// missesAnother reports whether a group has another member without an output. It searches outwards from the given one, so all commits of a
+// group together take a few probes each, in any order.
+func missesAnother(up *table.Table, members []uint32, member int) bool {
+	n := len(members)
+	at, _ := slices.BinarySearch(members, uint32(member))
+	for distance := 1; distance <= n/2; distance++ {
+		if !committed.Has(up.State(int(members[(at+distance)%n]))) || !committed.Has(up.State(int(members[(at-distance+n)%n]))) {
+			return true
+		}
+	}
+	return false
 }
 
 func oneRow(i int) sheaf.Range { return sheaf.Range{First: i, Last: i} }
 
 // settleStages settles what was noted, the earlier stages first.
 func (s *step) settleStages() {
-	for len(s.unsettled) > 0 {
+	for len(s.unsettled)+len(s.lateSearches) > 0 {
+		if len(s.lateSearches) > 0 {
+			s.lateSearches[0]()
+			s.lateSearches = s.lateSearches[1:]
+			continue
+		}
 		slices.SortFunc(s.unsettled, func(a, b unsettled) int { return cmp.Compare(a.r.Created, b.r.Created) })
 		u := s.unsettled[0]
 		s.unsettled = s.unsettled[1:]
@@ -86,12 +149,13 @@ func (s *step) settle(r *state.RunTxn, rows ...sheaf.Range) (failedAbove int) {
 	if r.Partitions == nil || r.Reuse.Pending || r.Stopping() || r.Status.Terminal() {
 		return 0
 	}
-	t, upstream, origins := r.Table(), s.Upstream(r.Stage.Upstream), s.Origins()
+	t, upstream, origins, isOutdated := r.Table(), s.Upstream(r.Run), s.Origins(), false
 	for _, x := range rows {
 		pass := settling{step: s, r: r, upstream: upstream, origins: origins}
 		for i := x.First; i <= min(x.Last, t.Len()-1); i++ {
 			if input := upstream.Input(i); input != 0 {
 				pass.release(i, input)
+				isOutdated = isOutdated || upstream.IsOutdated(i)
 			} else if pass.hold(i) {
 				failedAbove++
 			}
@@ -103,6 +167,10 @@ func (s *step) settle(r *state.RunTxn, rows ...sheaf.Range) (failedAbove int) {
 		for _, y := range pass.skipped {
 			t.Transition(y.First, y.Last, pending|waiting, sheaf.PartitionCancelled, false)
 		}
+	}
+	if isOutdated {
+		s.stop(r, state.StopAfterRun, fmt.Sprintf("the outputs of run %s have changed since the glob was applied to them: "+
+			"repeat the command, which reuses what is still valid", r.Stage.Upstream[0]))
 	}
 	return failedAbove
 }
@@ -144,27 +212,21 @@ func (p *settling) hasCandidate(i int, input uint64) bool {
 	return ok && (m.Row.Input == input || PlantedFault == faultAnyInput) && p.origins.Reachable(m)
 }
 
-// hold handles a partition whose upstream output is missing. It reports whether that has failed permanently.
+// hold handles a partition that misses an upstream output. It reports whether one has failed permanently.
 func (p *settling) hold(i int) (hasFailed bool) {
-	isFinal := false // an output of an ended run may also be gone
-	for k := 0; p.upstream != nil && k < len(p.upstream.Runs); k++ {
-		if up := p.upstream.Runs[k]; up.Status.Terminal() {
-			_, isThere := p.upstream.Origin(k, i)
-			isFinal, hasFailed = isFinal || !isThere, hasFailed || !committed.Has(up.Partitions.State(i))
-		}
-	}
+	gap := p.upstream.Gap(i)
 	t := p.r.Table()
 	switch state := t.View().State(i); {
 	case state == sheaf.PartitionCancelled:
-	case (pending | waiting).Has(state) && isFinal:
+	case (pending | waiting).Has(state) && gap.IsFinal:
 		p.skipped = p.skipped.Add(i)
 	case state == sheaf.PartitionPending:
 		t.Transition(i, i, pending, table.Waiting, false)
-	case hasFailed: // it has read an output that is no longer valid
+	case gap.HasFailed: // it has read an output that is no longer valid
 		p.discard(i, t.Row(i))
 		p.skipped = p.skipped.Add(i)
 	}
-	return hasFailed
+	return gap.HasFailed
 }
 
 // discard ends the attempts at a partition at no cost, and drops its output or its failure. It returns the pending row.
@@ -198,17 +260,26 @@ func (p *settling) discard(i int, row table.Row) table.Row {
 
 // awaitsLostInput reports whether an upstream run makes an input of a partition again. It has it do so if the output is out of reach.
 func (s *step) awaitsLostInput(r *state.RunTxn, i int) (awaits bool) {
-	upstream := s.Upstream(r.Stage.Upstream)
+	upstream, origins := s.Upstream(r.Run), s.Origins()
 	for k := 0; upstream != nil && k < len(upstream.Runs); k++ {
 		up := upstream.Runs[k]
-		if m, ok := upstream.Origin(k, i); ok && s.Origins().Reachable(m) || up.Status.Terminal() || up.Result.Publishing {
+		if up.Status.Terminal() || up.Result.Publishing {
 			continue
 		}
-		lost, attempt := &wire.Executions{Run: string(up.ID)}, uint32(0)
-		if row := up.Partitions.Row(i); row.State == sheaf.PartitionSucceeded {
-			attempt = row.Attempt
+		lost := &wire.Executions{Run: string(up.ID)}
+		for _, member := range upstream.Members(k, i) {
+			if m, ok := upstream.Origin(k, member); ok && origins.Reachable(m) {
+				continue
+			}
+			attempt := uint32(0)
+			if row := up.Partitions.Row(int(member)); row.State == sheaf.PartitionSucceeded {
+				attempt = row.Attempt
+			}
+			lost.Add(int(member), attempt)
 		}
-		lost.Add(i, attempt)
+		if len(lost.First) == 0 {
+			continue
+		}
 		awaits = s.invalidateOutput(&InvalidateOutput{Outputs: lost}) == nil || awaits
 		s.reply.Freed, s.reply.Invalidated = append(s.reply.Freed, up.ID), append(s.reply.Invalidated, up.ID)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// This file connects downstream runs with the runs whose partitions they have. settle.go has the rule for one partition.
+// This file connects downstream runs with the runs whose rows they have. settle.go has the rule for one partition.
 
 // joinStages makes a new run a stage after the runs that its from reads.
 func (s *step) joinStages(r *state.Run) error {
@@ -23,13 +23,19 @@ func (s *step) joinStages(r *state.Run) error {
 		}
 		up := s.Peek(sheaf.RunID(id))
 		first := cmp.Or(up.Stage.First, up.ID)
-		if up.Share != nil || up.Nodes != nil || up.Job.Split.HasRows() && up.Job.Split.Batched() ||
+		// A job with a key belongs to a level that has groups.
+		isGrouped := up.Job.Split.GroupColumns() != nil || up.Stage.Origin != ""
+		if up.Share != nil || up.Nodes != nil || up.Job.Split.HasRows() && up.Job.Split.Batched() && !isGrouped ||
+			isGrouped && r.Job.Split.From.Key == nil ||
 			!slices.ContainsFunc(up.Job.Outputs, func(o sheaf.Output) bool { return o.Name == output }) ||
-			r.IsDownstream() && r.Stage.First != first {
+			r.IsDownstream() && (r.Stage.First != first || !r.Job.IsLinked() && r.Stage.Origin != up.Stage.Origin) {
 			return sheaf.Invalid.Errorf("the job cannot have the partitions of run %s", id).WithField("split.from").
 				WithHint("submit the file with all stages")
 		}
 		r.Stage.Upstream, r.Stage.First, r.Stage.Depth = append(r.Stage.Upstream, up.ID), first, max(r.Stage.Depth, up.Stage.Depth+1)
+		if r.Stage.Origin = up.Stage.Origin; r.Job.IsLinked() {
+			r.Stage.Origin = r.ID
+		}
 	}
 	if !r.IsDownstream() {
 		return sheaf.Invalid.New("from needs the output of a job").WithField("split.from")
@@ -62,7 +68,7 @@ func (s *step) followUpstream(r *state.RunTxn) {
 		up := s.Run(id)
 		switch isSplit := up.Partitions != nil && !up.Reuse.Pending; {
 		case !up.Status.Terminal():
-			stage.AwaitsSplit, stage.AwaitsEnd = stage.AwaitsSplit || !isSplit, true
+			stage.AwaitsSplit, stage.AwaitsEnd = stage.AwaitsSplit || !isSplit || r.Job.Split.Glob != "", true
 		case up.Status == sheaf.RunCancelled || up.Stop == state.StopAfterRun || !isSplit:
 			s.stop(r, state.StopAfterRun, dependencyError(up.Run))
 			return
@@ -91,7 +97,7 @@ func (s *step) mayFinishStage(r *state.RunTxn) bool {
 			return false
 		}
 		r.Change().Stage.Excused = s.settle(r, allRows)
-		if c := r.Counts(); c.Pending+c.Assigned > 0 {
+		if c := r.Counts(); c.Pending+c.Assigned > 0 || r.Stopping() {
 			return false
 		}
 	}

@@ -27,6 +27,7 @@ type stageWorld struct {
 	rand  *rand.Rand
 	shape [][]int
 	round int
+	links []*linkPlan         // of each stage, if some are linked
 	read  map[string][]uint64 // the upstream contents at the placement, by execution
 }
 
@@ -48,6 +49,9 @@ func (w *stageWorld) submit() {
 			job.Split.From.Inputs, job.After = append(job.Split.From.Inputs, name), append(job.After, w.id(w.round, up))
 			job.Inputs = append(job.Inputs, sheaf.Input{Name: name, Source: sheaf.ResultURL(w.id(w.round, up), "o")})
 		}
+		if w.links != nil && upstream != nil {
+			job.Split.From.Key, job.Split.From.Pairs = []string{"k"}, w.links[stage].members != nil
+		}
 		encoded, _ := json.Marshal(job)
 		if err := w.apply(fsm.NewCommand(&fsm.RegisterJob{Run: w.id(w.round, stage), JobJson: encoded})).Err; err != nil {
 			w.t.Fatal(err)
@@ -58,19 +62,22 @@ func (w *stageWorld) submit() {
 // contents returns what a partition would read now, or nil.
 func (w *stageWorld) contents(r *state.Run, p int) []uint64 {
 	all := []uint64{}
-	for _, id := range r.Stage.Upstream {
-		m, ok := w.snap().Origin(w.snap().Run(id), p)
-		if !ok {
-			return nil
+	for k, id := range r.Stage.Upstream {
+		for _, member := range w.members(r, k, p) {
+			m, ok := w.snap().Origin(w.snap().Run(id), member)
+			if !ok {
+				return nil
+			}
+			all = append(all, m.Row.Content)
 		}
-		all = append(all, m.Row.Content)
 	}
 	return all
 }
 
 // step does what a random stage needs next, or with faults something else.
 func (w *stageWorld) step(hasFaults bool) {
-	stage, p := w.rand.IntN(len(w.shape)), w.rand.IntN(stageSamples)
+	stage := w.rand.IntN(len(w.shape))
+	p := w.rand.IntN(w.size(stage))
 	r, isFault := w.run(stage), hasFaults && w.rand.IntN(6) == 0
 	switch need := r.Need(w.ms); {
 	case r.Status == sheaf.RunFailed && (isFault || !hasFaults):
@@ -80,15 +87,17 @@ func (w *stageWorld) step(hasFaults bool) {
 		w.line(fmt.Sprintf("retry %s failed", r.ID))
 	case need.Split:
 		w.line(fmt.Sprintf("split %s n1", r.ID))
-		w.line(fmt.Sprintf("chunk %s n1 1 0 0 %d", r.ID, stageSamples))
-		w.line(fmt.Sprintf("seal %s n1 1 1 %d", r.ID, stageSamples))
+		if err := w.seal(r, w.size(stage), func(k, p int) []int { return w.members(r, k, p) }); err != nil {
+			w.t.Fatal(err)
+		}
 	case r.Reuse.Pending && w.round == 0:
 		w.line(fmt.Sprintf("adopt %s 1", r.ID))
 	case r.Reuse.Pending:
-		w.line(fmt.Sprintf("adopt %s 1 %s:%d-%d=%[3]d", r.ID, w.id(w.round-1, stage), 1-min(stage, 1), stageSamples-1))
+		w.line(fmt.Sprintf("adopt %s 1 %s:%d-%d=%[3]d", r.ID, w.id(w.round-1, stage), 1-min(stage, 1), w.size(stage)-1))
 	case r.Partitions == nil || r.Status.Terminal():
 	case isFault && r.Row(p).Output != table.Digest{}, isFault && r.Row(p).State == sheaf.PartitionReused:
-		w.line(fmt.Sprintf("invalidate %s %d@%d", r.ID, p, r.Row(p).Attempt))
+		other := w.rand.IntN(w.size(stage))
+		w.line(fmt.Sprintf("invalidate %s %d@%d %d@%d", r.ID, p, r.Row(p).Attempt, other, r.Row(other).Attempt))
 	case need.Merge:
 		w.line(fmt.Sprintf("merge %s n1", r.ID))
 		w.line(fmt.Sprintf("sealed %s n1 %d", r.ID, w.run(stage).Merge.Attempt))
@@ -124,11 +133,13 @@ func (w *stageWorld) check() (haveSucceeded bool) {
 	for stage := range w.shape {
 		r := w.run(stage)
 		haveSucceeded = haveSucceeded && r.Status == sheaf.RunSucceeded
-		for p := 0; r.Partitions != nil && !r.Reuse.Pending && p < stageSamples; p++ {
+		for p := 0; r.Partitions != nil && !r.Reuse.Pending && p < w.size(stage); p++ {
 			now := w.contents(r, p)
 			m, isCommitted := w.snap().Origin(r, p)
 			_, hasCandidate := r.ReusedRangeAt(p)
 			switch state := r.Partitions.State(p); {
+			case state == sheaf.PartitionPending && now == nil && !r.Stopping() && !r.Status.Terminal():
+				w.t.Fatalf("partition %d of %s may be placed without its input", p, r.ID)
 			case state == table.Waiting && now != nil:
 				w.t.Fatalf("partition %d of %s waits although its input is there", p, r.ID)
 			case state == sheaf.PartitionAssigned && now != nil && !r.Stopping() &&
@@ -149,12 +160,17 @@ func (w *stageWorld) check() (haveSucceeded bool) {
 }
 
 // TestStages: in any order of results, losses and retries, a stage ends only with outputs of the present inputs, and all stages end.
+// Two thirds of the pipelines have random links.
 func TestStages(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(150) {
+	for seed := range uint64(300) {
 		w := &stageWorld{script: newScript(t), rand: rand.New(rand.NewPCG(seed, 0)), shape: stageShapes[seed%2],
 			read: map[string][]uint64{}}
-		for _, line := range []string{"node n1", "joined n1", fmt.Sprint("level ", level.Samples)} {
+		logLevel := level.Samples
+		if seed%3 > 0 {
+			w.links, logLevel = randomLinks(w.rand, w.shape), level.Groups
+		}
+		for _, line := range []string{"node n1", "joined n1", fmt.Sprint("level ", logLevel)} {
 			w.line(line)
 		}
 		for ; w.round < 2; w.round++ {

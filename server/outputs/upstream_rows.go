@@ -1,11 +1,13 @@
 package outputs
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -14,57 +16,83 @@ import (
 // rowsPerScan bounds the chunks of a manifest that are in memory at a time.
 const rowsPerScan = 1 << 16
 
-// UpstreamRows returns the chunks of a table with a row for each partition of a run, for a job that has the same partitions and
-// these columns.
-func UpstreamRows(ctx context.Context, chunks Chunks, up *state.Run, columns []string) (table []shard.Chunk, err error) {
-	if up == nil || up.Partitions == nil {
+// UpstreamRows returns the chunks of the table of a downstream job. In a linked job, the atoms of each row are its members. ids has a run for
+// each of [sheaf.Job.FromInputs].
+func UpstreamRows(ctx context.Context, chunks Chunks, snap *state.Snapshot, job *sheaf.Job, ids []sheaf.RunID) (table []shard.Chunk, err error) {
+	upstream := snap.Upstream(ids, nil)
+	if upstream == nil {
 		return nil, sheaf.Unavailable.New("the upstream run has no partitions")
 	}
-	known := up.Job.Split.Columns()
-	if known == nil {
-		known = []string{sheaf.ItemColumn}
-	}
-	var positions []int
-	for _, name := range columns {
-		if positions = append(positions, slices.Index(known, name)); !slices.Contains(known, name) {
-			return nil, sheaf.Invalid.Errorf("run %s has no column %q", up.ID, name).WithField("split.from").
-				WithHint("submit the file with all stages")
+	stages := make([]*rows.Stage, len(ids))
+	for k, in := range job.FromInputs() {
+		if same := slices.Index(ids, ids[k]); stages[same] != nil {
+			stages[k] = stages[same]
+		} else if job.IsLinked() || in.Name == job.Split.From.Inputs[0] {
+			if stages[k], err = readStage(ctx, chunks, upstream.Runs[k]); err != nil {
+				return nil, err
+			}
 		}
+	}
+	if job.Split.Glob != "" {
+		stages[0].Listed = upstream.Listed
 	}
 	w := shard.NewWriter(func(c shard.Chunk) error {
 		table = append(table, c)
 		return nil
 	})
-	row, placeholder := make([]string, len(columns)), []shard.Atom{{Path: "/", Dir: true, Tag: shard.EmptyIdentity}}
-	for first := 0; first < up.Partitions.Len(); first += rowsPerScan {
-		err := ScanShards(ctx, chunks, up, first, min(rowsPerScan, up.Partitions.Len()-first), 1, func(s ShardInfo) error {
-			values := rowValues(up.Job, s)
-			for i, position := range positions {
-				row[i] = values[position]
-			}
-			return w.Add(&shard.View{Index: s.Partition, Key: sheaf.RowKey(row), Atoms: placeholder})
-		})
-		if err != nil {
-			return nil, err
+	placeholder := []shard.Atom{{Path: "/", Dir: true, Tag: shard.EmptyIdentity}}
+	err = rows.Derive(job, stages, func(row rows.Row) error {
+		v := shard.View{Index: row.Number - 1, Key: sheaf.RowKey(row.Values), Atoms: row.Members}
+		if len(v.Atoms) == 0 {
+			v.Atoms = placeholder
 		}
+		return cmp.Or(ctx.Err(), w.Add(&v))
+	})
+	if err != nil {
+		return nil, err
 	}
 	_, _, err = w.Close()
 	return table, err
 }
 
-// rowValues returns the row of a partition, or else its [sheaf.ItemColumn].
-func rowValues(job *sheaf.Job, s ShardInfo) []string {
+// readStage reads the row of each partition of a run.
+func readStage(ctx context.Context, chunks Chunks, r *state.Run) (*rows.Stage, error) {
+	n := r.Partitions.Len()
+	stage := &rows.Stage{Job: r.Job, Origin: string(r.PartitionsFrom()), Rows: make([]string, 0, n)}
+	for first := 0; first < n; first += rowsPerScan {
+		err := ScanShards(ctx, chunks, r, first, min(rowsPerScan, n-first), 1, func(s ShardInfo) error {
+			stage.Rows = append(stage.Rows, rowKey(r.Job, s))
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return stage, nil
+}
+
+// rowKey returns the key of the row of a partition, or else of its [sheaf.ItemColumn].
+func rowKey(job *sheaf.Job, s ShardInfo) string {
 	switch {
+	case s.Batch != nil:
+		return sheaf.RowKey(rows.MergeBatch(s.Batch))
 	case job.Split.HasRows():
-		return sheaf.RowValues(s.Key)
+		return s.Key
+	}
+	return sheaf.RowKey([]string{item(job, s)})
+}
+
+// item returns the value of [sheaf.ItemColumn] for a partition of a job without rows.
+func item(job *sheaf.Job, s ShardInfo) string {
+	switch {
 	case s.Key != "":
-		return []string{s.Key}
+		return s.Key
 	case job.Split == nil || len(s.Atoms) == 0:
-		return []string{strconv.Itoa(s.Partition)}
+		return strconv.Itoa(s.Partition)
 	}
 	a := s.Atoms[0]
 	if i := slices.IndexFunc(job.Inputs, func(in sheaf.Input) bool { return in.Name == a.Input }); i >= 0 && a.Path != job.Inputs[i].Mount {
-		return []string{strings.TrimPrefix(a.Path, job.Inputs[i].Mount+"/")}
+		return strings.TrimPrefix(a.Path, job.Inputs[i].Mount+"/")
 	}
-	return []string{strings.TrimPrefix(a.Path, "/")}
+	return strings.TrimPrefix(a.Path, "/")
 }

@@ -114,7 +114,7 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, nodes Nod
 	}
 	n, available := int(r.Manifest.Partitions), newOutputs(snap, nodes, m)
 	if r.IsDownstream() {
-		available.upstream = snap.Upstream(r.Stage.Upstream)
+		available.upstream = snap.Upstream(r.Stage.Upstream, r.Links)
 	}
 	for first := 0; first < n; first += blockLen {
 		b := newBlock(available, first, min(blockLen, n-first))

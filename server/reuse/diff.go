@@ -58,7 +58,11 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, 
 		planned := facts(job, d.last.Image, partitions, true)
 		d.outputs = newOutputs(snap, nodes, m)
 		if ids, err := snap.PinnedUpstream(job); job.IsDownstream() && err == nil {
-			d.outputs.upstream = snap.Upstream(ids)
+			links, err := state.NewLinks(job, manifest)
+			if err != nil {
+				return err
+			}
+			d.outputs.upstream = snap.Upstream(ids, links)
 		}
 		if err := d.index(ctx, m, d.outputs, earlier, sheaf.TaskKey(planned)); err != nil {
 			return err
@@ -332,6 +336,9 @@ func (d *differ) compare(m manifests, v *shard.View, previous map[string]formerA
 	var added, changed, touched []string
 	for i := range v.Atoms {
 		a := &v.Atoms[i]
+		if _, isMember := shard.ParseMember(a.Tag); isMember { // all have one path
+			continue
+		}
 		isLocal := func(in sheaf.Input) bool { return (in.Name == a.Input || a.Input == "") && shard.IsLocal(in) }
 		now, isDigest := newFormerAtom(a)
 		isOnlyFile := len(v.Atoms) == 1 && len(m.job.Inputs) == 1 // then an edit that has kept the time is its own
@@ -365,6 +372,8 @@ func (d *differ) compare(m manifests, v *shard.View, previous map[string]formerA
 		return []string{stampChanged(editedSince)}
 	case d.indexed:
 		return []string{"the task reads the number of its partition, and run " + string(d.last.ID) + " had other data under this one"}
+	case m.job.IsLinked():
+		return []string{"run " + string(d.last.ID) + " had no partition with these values, or it read other upstream partitions"}
 	case d.last.Job.Split.Columns() != nil:
 		return []string{"run " + string(d.last.ID) + " had no partition with these values"}
 	}

@@ -1,9 +1,12 @@
 package rpc
 
 import (
+	"strings"
+
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
+	"github.com/sheaf-run/agent/internal/phrase"
 	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -35,7 +38,10 @@ func (s *Service) readRows(r *state.Run, req *wire.ReadManifestRequest, st grpc.
 
 // readUpstreamRows is readRows for a downstream run.
 func (s *Service) readUpstreamRows(r *state.Run, req *wire.ReadManifestRequest, st grpc.ServerStreamingServer[wire.ManifestChunk]) error {
-	table, err := outputs.UpstreamRows(st.Context(), s.store, s.store.Snapshot().Run(r.Stage.Upstream[0]), r.Job.Split.Columns())
+	table, err := outputs.UpstreamRows(st.Context(), s.store, s.store.Snapshot(), r.Job, r.Stage.Upstream)
+	if class := sheaf.ClassOf(err); err != nil && (class == sheaf.Invalid || class == sheaf.TooLarge) {
+		return sheaf.Invalid.New(strings.ReplaceAll(phrase.WithHint(err), "\n", "; ")) // clients report only the message
+	}
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,7 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 	}
 	for fault, finding := range map[string]string{
 		"anyinput":       "has not read the present input",
+		"latesearch":     "may be placed without its input",
 		"keepoutdated":   "continues with an outdated input",
 		"keepcandidates": "keeps an output that it has not reused",
 	} {

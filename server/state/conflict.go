@@ -41,6 +41,6 @@ func (s *Snapshot) Conflict(r *Run) *sheaf.OutputConflict {
 // Public returns the API form of the conflict.
 func (c *Conflict) Public(job *sheaf.Job) *sheaf.OutputConflict {
 	x := &sheaf.OutputConflict{Output: c.Output, Path: string(c.Path), Partitions: c.Partitions, Directory: c.Directory}
-	x.Message = x.Text() + ", and they cannot be merged; " + x.Hint(job.MergeOf(c.Output))
+	x.Message = x.Text() + ", and they cannot be merged; " + x.HintFor(job.MergeOf(c.Output), job.Split.HasRows())
 	return x
 }

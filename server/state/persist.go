@@ -127,6 +127,11 @@ func (r *Run) persist(f *frameWriter, chunks ChunkStore) error {
 			}
 		}
 	}
+	if r.Links != nil { // a snapshot with a corrupt chunk of theirs could not be restored
+		if _, err := readManifest(chunks, r); err != nil {
+			return err
+		}
+	}
 	if err := f.chunks(kindChunk, chunks, r.ID, r.Manifest.Attempt, r.Manifest.Chunks); err != nil {
 		return err
 	}
@@ -184,7 +189,9 @@ func (s *Store) Restore(r io.Reader) error {
 	if f.version != snapshotVersion(l.meta.Level) {
 		return fmt.Errorf("restore: %w: its header has version %d, and its state is at level %d", ErrCorrupt, f.version, l.meta.Level)
 	}
-	l.finish()
+	if err := l.finish(); err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
 	l.mem.Commit()
 	s.reset(l.db, l.meta)
 	now := s.Snapshot()
@@ -225,7 +232,9 @@ func (l *loader) load(kind byte, data []byte) error {
 	case kindNode:
 		return insert(l.mem, tableNodes, data, new(Node))
 	case kindRun:
-		l.finish()
+		if err := l.finish(); err != nil {
+			return err
+		}
 		return l.begin(data)
 	case kindPage:
 		if l.pages == nil || len(data) < 4 {
@@ -273,15 +282,26 @@ func (l *loader) begin(data []byte) error {
 }
 
 // finish inserts the current run, which is now complete.
-func (l *loader) finish() {
-	if l.run == nil {
-		return
+func (l *loader) finish() error {
+	r := l.run
+	if r == nil {
+		return nil
 	}
 	if l.pages != nil {
-		l.run.Partitions = l.pages.Table()
+		r.Partitions = l.pages.Table()
 	}
-	must(l.mem.Insert(tableRuns, l.run))
+	if r.Partitions != nil && r.IsDownstream() && r.Job.IsLinked() {
+		manifest, err := readManifest(l.chunks, r)
+		if err == nil {
+			r.Links, err = NewLinks(r.Job, manifest)
+		}
+		if err != nil {
+			return fmt.Errorf("%w: the links of run %s: %w", ErrCorrupt, r.ID, err)
+		}
+	}
+	must(l.mem.Insert(tableRuns, r))
 	l.run, l.pages = nil, nil
+	return nil
 }
 
 func insert(mem *memdb.Txn, table string, data []byte, row any) error {

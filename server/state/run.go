@@ -61,11 +61,13 @@ type Run struct {
 	// Reads lists the runs whose results are inputs, in the order of those inputs. They were pinned at submission.
 	// Job names these runs; JobJSON is as submitted.
 	Reads []sheaf.RunID `json:"reads,omitempty"`
-	// Stage is set if the run has the partitions of other runs. Dependents lists such runs of its own, and in a pipeline with stages also
+	// Stage is set if the run has the rows of other runs. Dependents lists such runs of its own, and in a pipeline with stages also
 	// those that wait for its whole result.
 	Stage        Stage         `json:"stage,omitzero"`
 	Dependents   []sheaf.RunID `json:"dependents,omitempty"`
 	FollowsStage bool          `json:"followsStage,omitempty"` // it is among the Dependents of another run
+	// Links has one for each of Stage.Upstream once a linked stage has its partitions.
+	Links []*Link `json:"-"`
 	// Covers lists, by job, later results that started no run of its standing job: they had the same files as those that this run read.
 	// It is set from level 14 on.
 	Covers map[string][]sheaf.RunID `json:"covers,omitempty"`

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -329,9 +330,12 @@ func (s *Snapshot) Partition(r *Run, i int) sheaf.Partition {
 	}
 	switch {
 	case row.State == sheaf.PartitionPending && r.Partitions.State(i) == table.Waiting:
-		p.Reason = "waits for the same partition upstream"
+		p.Reason = "waits for the upstream partitions that it reads"
 	case row.State == sheaf.PartitionCancelled && r.IsDownstream() && !r.Stopping():
-		p.Reason, p.Skipped = "skipped: the same partition has not succeeded upstream", true
+		p.Reason, p.Skipped = "skipped: an upstream partition that it reads has not succeeded", true
+		if p.SkippedFor = s.skippedFor(r, i); p.SkippedFor != nil {
+			p.Reason = fmt.Sprintf("skipped: partition %d of job %q has not succeeded", p.SkippedFor.Partition, p.SkippedFor.Job)
+		}
 	case row.State == sheaf.PartitionPending && row.StartedMs > 0:
 		p.Reason = "waits until " + msTime(row.StartedMs).UTC().Format(time.RFC3339) + " to be tried again"
 	case row.State != sheaf.PartitionPending && row.StartedMs > 0:

@@ -2,10 +2,7 @@ package state
 
 import (
 	"cmp"
-	"encoding/binary"
 	"slices"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -13,81 +10,26 @@ import (
 // Stage is the place of a downstream run in its pipeline. The zero value belongs to all other runs.
 type Stage struct {
 	Upstream []sheaf.RunID `json:"upstream,omitempty"` // one for each input of the job's from, in the order of the inputs
-	First    sheaf.RunID   `json:"first,omitempty"`    // the run whose split has made the partitions of all stages
+	First    sheaf.RunID   `json:"first,omitempty"`    // the run whose split has made the first rows of all stages
+	Origin   sheaf.RunID   `json:"origin,omitempty"`   // the earliest run with the same partitions, unless that is First
 	Depth    int           `json:"depth,omitempty"`    // the number of stages before it
 
 	// The other fields follow the upstream runs.
-	AwaitsSplit bool   `json:"awaitsSplit,omitempty"` // one is not split yet, or not compared with earlier runs
+	AwaitsSplit bool   `json:"awaitsSplit,omitempty"` // one is not split yet, not compared with earlier runs, or has not ended and is globbed
 	AwaitsEnd   bool   `json:"awaitsEnd,omitempty"`   // one has not ended, so its outputs may change
 	Error       string `json:"error,omitempty"`       // one has failed, and so will this run
 	Excused     int    `json:"excused,omitempty"`     // partitions that are skipped for failures which they tolerate
 }
 
-// IsDownstream reports whether the run has the partitions of other runs.
+// IsDownstream reports whether the run has the rows of other runs.
 func (r *Run) IsDownstream() bool { return len(r.Stage.Upstream) > 0 }
+
+// PartitionsFrom returns the earliest run that has the same partitions as r.
+func (r *Run) PartitionsFrom() sheaf.RunID { return cmp.Or(r.Stage.Origin, r.Stage.First, r.ID) }
 
 // FailsWith reports whether the run fails if its partitions end with these counts.
 func (r *Run) FailsWith(c sheaf.PartitionCounts) bool {
 	return r.Stage.Error != "" || c.Failed+c.Cancelled-r.Stage.Excused > r.Job.Failure.Tolerate.Of(c.Total)
-}
-
-// Upstream reads the outputs of the runs before a stage. Like [Origins], it is fast for partitions in order, and for one goroutine.
-type Upstream struct {
-	Runs    []*Run
-	origins []*Origins
-}
-
-// Upstream returns the reader of some runs, or nil if one of them has no partitions.
-func (s *Snapshot) Upstream(ids []sheaf.RunID) *Upstream { return newUpstream(ids, s.Run, s.Origins) }
-
-// Upstream is like [Snapshot.Upstream], with the changes of this entry so far.
-func (t *Txn) Upstream(ids []sheaf.RunID) *Upstream {
-	return newUpstream(ids, func(id sheaf.RunID) *Run {
-		r := t.Run(id)
-		if r == nil || r.Partitions == nil {
-			return nil
-		}
-		now := *r.Run
-		now.Partitions = r.Table().View()
-		return &now
-	}, t.Origins)
-}
-
-func newUpstream(ids []sheaf.RunID, run func(sheaf.RunID) *Run, origins func() *Origins) *Upstream {
-	u := &Upstream{}
-	for _, id := range ids {
-		r := run(id)
-		if r == nil || r.Partitions == nil {
-			return nil
-		}
-		u.Runs, u.origins = append(u.Runs, r), append(u.origins, origins())
-	}
-	return u
-}
-
-// Origin returns the committed output of a partition in one of the runs.
-func (u *Upstream) Origin(run, partition int) (Origin, bool) {
-	return u.origins[run].Lookup(u.Runs[run], partition)
-}
-
-// Input returns a digest of the outputs that a downstream partition would read now, or 0 unless all are committed. u may be nil.
-func (u *Upstream) Input(partition int) uint64 {
-	if u == nil {
-		return 0
-	}
-	contents := make([]byte, 0, 64)
-	for run := range u.Runs {
-		m, ok := u.Origin(run, partition)
-		switch {
-		case !ok:
-			return 0
-		case m.Row.Content != 0:
-			contents = binary.BigEndian.AppendUint64(contents, m.Row.Content)
-		default: // this digest also differs if only the times do
-			contents = append(contents, m.Row.Output[:]...)
-		}
-	}
-	return max(1, xxh3.Hash(contents))
 }
 
 // Candidate returns the output of an earlier run that [Reuse.Ranges] has for a partition. A downstream partition reuses
@@ -126,7 +68,7 @@ func (v *view) SharingLimit(r *Run) (others []*Run) {
 	return others
 }
 
-// Stages returns the runs that have the same partitions as r, in the order of their creation, or nil if there is only r.
+// Stages returns the runs that go back to the same first run as r, in the order of their creation, or nil if there is only r.
 func (s *Snapshot) Stages(r *Run) (ids []sheaf.RunID) {
 	first := cmp.Or(s.Run(r.Stage.First), r)
 	runs := []*Run{first}
@@ -142,4 +84,21 @@ func (s *Snapshot) Stages(r *Run) (ids []sheaf.RunID) {
 		ids = append(ids, runs[i].ID)
 	}
 	return ids
+}
+
+// StageSets divides some stages into those with the same partitions. It returns nil if all have the same.
+func (s *Snapshot) StageSets(ids []sheaf.RunID) (sets [][]sheaf.RunID) {
+	var origins []sheaf.RunID
+	for _, id := range ids {
+		origin := s.Run(id).PartitionsFrom()
+		if !slices.Contains(origins, origin) {
+			origins, sets = append(origins, origin), append(sets, nil)
+		}
+		i := slices.Index(origins, origin)
+		sets[i] = append(sets[i], id)
+	}
+	if len(sets) < 2 {
+		return nil
+	}
+	return sets
 }

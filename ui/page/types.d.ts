@@ -52,7 +52,7 @@ export interface Summary extends RunStub {
   rate: number; eta_low?: string; eta_high?: string; bytes?: number; waiting?: string[]; slowest?: Partition[]; backups?: number;
   failures?: ErrorGroup[]; warnings?: string[]; trial?: boolean; conflict?: { message?: string; output: string; partitions: [number, number] };
   unreached?: number; copies?: SingleCopies; result_sha?: string; published?: string; published_cid?: string; reduce?: Partition;
-  regions?: Region[]; running_totals?: UsageTotals; reads?: string[]; started_by?: { cause: string; replaces?: string }; stages?: string[];
+  regions?: Region[]; running_totals?: UsageTotals; reads?: string[]; started_by?: { cause: string; replaces?: string }; stages?: string[]; stage_sets?: string[][];
   /** Added by the page. */
   job?: Job;
 }
@@ -60,7 +60,7 @@ export interface Summary extends RunStub {
 export interface Partition {
   index: number; row?: Record<string, string>; state: PartitionState; attempt: number; failures: number; losses: number; node?: string;
   exit_code?: number; reason?: string; started?: string; ended?: string; cpu_ms?: number; peak_memory_bytes?: number;
-  output_digest?: string; made_by?: { run: string; partition: number }; skipped?: boolean; file?: { path: string; more?: number };
+  output_digest?: string; made_by?: { run: string; partition: number }; skipped?: boolean; name?: string; skipped_for?: { run: string; partition: number }; file?: { path: string; more?: number };
 }
 
 export interface Attempt {

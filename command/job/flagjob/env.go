@@ -31,19 +31,30 @@ var pathWord = lazy.Regexp(`[^\s;|&<>()'"=,]+`)
 // with those that they include.
 func CommandScripts(args []string) []*scriptscan.Script {
 	text := strings.Join(slices.AppendSeq(slices.Clone(args), maps.Values(shellscript.ExportedFunctions(args))), "\n")
-	scripts := []*scriptscan.Script{scriptscan.NewCommand(text)}
-	seen := map[string]bool{}
-	for names := slices.Concat(pathWord.FindAllString(text, -1), args); len(names) > 0; names = names[1:] {
+	local := func(name string) string {
+		if !filepath.IsLocal(name) { // tasks have the node's
+			return ""
+		}
+		return name
+	}
+	_, scripts := namedScripts(slices.Concat(pathWord.FindAllString(text, -1), args), local)
+	return append([]*scriptscan.Script{scriptscan.NewCommand(text)}, scripts...)
+}
+
+// namedScripts returns the scripts among some paths of a task, and those that they include. locate returns the file of a path, or "".
+func namedScripts(names []string, locate func(name string) string) (found []string, scripts []*scriptscan.Script) {
+	for seen := map[string]bool{}; len(names) > 0; names = names[1:] {
 		name := filepath.Clean(names[0])
-		if seen[name] || !filepath.IsLocal(name) { // tasks have the node's
+		file := locate(name)
+		if seen[name] || file == "" {
 			continue
 		}
 		seen[name] = true
-		if script := scriptscan.NewScript(name, scriptscan.ReadText(name)); script != nil {
-			scripts, names = append(scripts, script), append(names, includes(name, script)...)
+		if script := scriptscan.NewScript(name, scriptscan.ReadText(file)); script != nil {
+			found, scripts, names = append(found, name), append(scripts, script), append(names, includes(name, script)...)
 		}
 	}
-	return scripts
+	return found, scripts
 }
 
 var sourced = lazy.Regexp(`(?m)^\s*(?:\.|source)\s+["']?([^\s;|&"']+)`)

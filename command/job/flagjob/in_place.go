@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -57,7 +58,7 @@ func (b *Builder) ReadRows(ctx context.Context, name string, o rows.Options) (*r
 		return nil, err
 	}
 	o.Settings = f.dialect
-	return b.readTable(ctx, name, userfile.ExpandHome(name), o)
+	return b.readTable(ctx, name, userfile.ExpandHome(name), func(in io.Reader) (*rows.Table, error) { return rows.Read(ctx, name, in, o) })
 }
 
 // ParseSweep parses the values of -sweep.

@@ -65,6 +65,9 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	}
 	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ(), Local: local,
 		Reuses: b.Resumes, ForImage: b.Image != "" && !local, IsStored: b.IsLasting}
+	if dir, err := os.Getwd(); err == nil { // without one, paths start at the jobspec
+		opts.WorkDir = []byte(dir)
+	}
 	for _, assignment := range v.vars {
 		name, value, ok := strings.Cut(assignment, "=")
 		if !ok {
@@ -108,13 +111,29 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	if err := eachJob(jobs, func(job *sheaf.Job) error { return b.readJobFiles(ctx, job, src, opts) }); err != nil {
 		return nil, err
 	}
-	return jobs, eachJob(jobs, func(job *sheaf.Job) error { // the scripts of later stages name columns too
+	return jobs, b.completeStages(ctx, jobs, src.Dir, opts.Drivers)
+}
+
+// completeStages gives the jobs their tables and their columns. They must have their files, because scripts name columns too.
+func (b *Builder) completeStages(ctx context.Context, jobs []*sheaf.Job, dir string, drivers map[string]sheaf.ConfigSchema) error {
+	err := eachJob(jobs, func(job *sheaf.Job) error {
 		jobspec.Inherit(job, jobs)
-		if err := jobspec.CheckLocal(job, opts.Drivers); err != nil {
+		if err := jobspec.CheckLocal(job, drivers); err != nil {
 			return FormatDiagnostics(err)
 		}
-		return b.loadTable(ctx, job, src.Dir, opts.Drivers)
+		if err := b.loadTable(ctx, job, jobs, dir, drivers); err != nil {
+			return err
+		}
+		jobspec.CutSources(job, jobs, otherPaths)
+		return checkWithheld(job, jobspec.FirstStage(job, jobs))
 	})
+	if err != nil {
+		return err
+	}
+	if err := jobspec.CheckStages(jobs); err != nil {
+		return exit.Usagef("%s", phrase.WithHint(err))
+	}
+	return nil
 }
 
 // eachJob calls do until it fails. If there are several jobs, the error names its own.

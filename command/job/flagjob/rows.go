@@ -3,6 +3,8 @@ package flagjob
 import (
 	"cmp"
 	"context"
+	"io"
+	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -88,7 +90,9 @@ func (b *Builder) readRows(ctx context.Context) error {
 		return nil
 	}
 	o := rows.Options{Settings: f.dialect, NoHeader: f.noHeader, Null: f.null, NullFlag: "-null"}
-	t, err := b.readTable(ctx, f.file, userfile.ExpandHome(f.file), o)
+	t, err := b.readTable(ctx, f.file, userfile.ExpandHome(f.file), func(in io.Reader) (*rows.Table, error) {
+		return rows.Read(ctx, f.file, in, o)
+	})
 	if err != nil {
 		return err
 	}
@@ -111,7 +115,7 @@ func checkOmitted(job *sheaf.Job, t *rows.Table) error {
 }
 
 // readTable reads a table. name is the file as the user wrote it, and path its location.
-func (b *Builder) readTable(ctx context.Context, name, path string, o rows.Options) (*rows.Table, error) {
+func (b *Builder) readTable(ctx context.Context, name, path string, read func(io.Reader) (*rows.Table, error)) (*rows.Table, error) {
 	in := b.UI.Stdin
 	if name != "-" {
 		f, err := openTable(ctx, path)
@@ -121,7 +125,7 @@ func (b *Builder) readTable(ctx context.Context, name, path string, o rows.Optio
 		defer f.Close()
 		in = f
 	}
-	t, err := rows.Read(ctx, name, in, o)
+	t, err := read(in)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +134,8 @@ func (b *Builder) readTable(ctx context.Context, name, path string, o rows.Optio
 }
 
 // loadTable reads the table that a jobspec names. Only then is it known whether the job refers to columns that exist.
-func (b *Builder) loadTable(ctx context.Context, job *sheaf.Job, dir string, drivers map[string]sheaf.ConfigSchema) error {
+func (b *Builder) loadTable(ctx context.Context, job *sheaf.Job, all []*sheaf.Job, dir string,
+	drivers map[string]sheaf.ConfigSchema) error {
 	if job.Split == nil || job.Split.Rows == nil || job.Split.Rows.File == "" || len(job.Split.Rows.Columns) > 0 {
 		return nil
 	}
@@ -139,15 +144,28 @@ func (b *Builder) loadTable(ctx context.Context, job *sheaf.Job, dir string, dri
 	if !filepath.IsAbs(path) {
 		path = hostpath.Join(dir, path)
 	}
-	settings := dialect.Settings{Separator: cmp.Or(b.rows.dialect.Separator, job.Split.Separator),
-		Quotes: cmp.Or(b.rows.dialect.Quotes, job.Split.Quotes)}
-	t, err := b.readTable(ctx, name, path, rows.Options{Settings: settings})
+	s := job.Split
+	s.Separator, s.Quotes = cmp.Or(b.rows.dialect.Separator, s.Separator), cmp.Or(b.rows.dialect.Quotes, s.Quotes)
+	t, err := b.readTable(ctx, name, path, func(in io.Reader) (*rows.Table, error) { return jobspec.ReadTable(ctx, in, job, all) })
 	if err != nil {
 		return err
 	}
-	job.Split.Rows = t.Rows
 	if err := jobspec.CheckLocal(job, drivers); err != nil {
 		return FormatDiagnostics(err)
 	}
 	return checkOmitted(job, t)
+}
+
+// otherPaths returns the paths that a sheet may have for a directory: without links, and as the shell shows the working directory.
+func otherPaths(dir string) (paths []string) {
+	resolved, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return nil
+	}
+	paths = append(paths, resolved)
+	shown, _ := os.Getwd() // without one, the next call fails
+	if actual, err := filepath.EvalSymlinks(shown); err == nil && sheaf.PathWithin(resolved, actual) {
+		paths = append(paths, filepath.Join(shown, resolved[len(actual):]))
+	}
+	return paths
 }

@@ -60,7 +60,7 @@ func findReaders(jobs []*sheaf.Job, screen Screen) map[string][]reader {
 			case !in.Upload:
 				continue
 			case len(in.FileList()) > 0:
-				r.rule = namedFiles(in, jobspec.FirstStage(job, jobs).Split)
+				r.rule = namedFiles(in, job, jobs)
 			case rule != nil && !in.Broadcast:
 				r.rule = cmp.Or(firstFiles(job, rule, screen), selector(rule))
 			}
@@ -70,20 +70,19 @@ func findReaders(jobs []*sheaf.Job, screen Screen) map[string][]reader {
 	return readers
 }
 
-// namedFiles selects what the rows of a split name in an input. It returns nil if only the nodes will know the rows.
-func namedFiles(in sheaf.Input, s *sheaf.Split) selector {
-	if s == nil || s.Rows == nil && len(s.Sweep) == 0 {
+// namedFiles selects what the rows of a job name in an input. It returns nil if only the nodes will know the rows.
+func namedFiles(in sheaf.Input, job *sheaf.Job, jobs []*sheaf.Job) selector {
+	keys, isKnown := jobspec.KnownRows(job, jobs)
+	if !isKnown {
 		return nil
 	}
-	named, columns := shard.NewNamed(nil), s.Columns()
-	each := func(yield func([]string) error) error { return shard.EachRow(s, yield) }
-	_ = shard.FirstRows(s.Limit, each, func(row []string) error { // the split reports errors, with their rows
-		paths, _ := in.RowFiles(columns, row)
+	named, columns := shard.NewNamed(nil), job.Split.Columns()
+	for _, key := range keys {
+		paths, _ := in.RowFiles(columns, sheaf.RowValues(key)) // the split reports errors, with their rows
 		for _, p := range paths {
 			named.Name(in.Mount + "/" + p)
 		}
-		return nil
-	})
+	}
 	return named
 }
 

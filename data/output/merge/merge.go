@@ -47,8 +47,10 @@ type Partition struct {
 
 // Options are the settings of a merge.
 type Options struct {
-	Dir    string // for temporary files; "" is the system's default
-	Memory int64  // bytes in memory before spilling; 0 is DefaultMemory
+	// HasRows says that the partitions are the rows of a table, for the hint about a conflict.
+	HasRows bool
+	Dir     string // for temporary files; "" is the system's default
+	Memory  int64  // bytes in memory before spilling; 0 is DefaultMemory
 }
 
 // DefaultMemory is how much a merge holds in memory before it spills to disk: about 200,000 files.
@@ -74,6 +76,7 @@ func Merge(ctx context.Context, outputs []sheaf.Output, partitions iter.Seq2[Par
 		if err != nil {
 			return Summary{}, err
 		}
+		r.hasRows = opts.HasRows
 		rules[i], byName[o.Name] = r, i
 	}
 	m := merger{ctx: ctx, rules: rules, opts: opts, nodeIDs: map[sheaf.NodeID]uint32{}}

@@ -14,7 +14,7 @@ import (
 type rule struct {
 	name, merge, conflict string
 	header                int
-	checksTables          bool
+	checksTables, hasRows bool
 }
 
 func newRule(o sheaf.Output) (rule, error) {
@@ -44,7 +44,7 @@ func (r rule) conflictError(path string, a, b uint32, relation string) error {
 		detail = fmt.Sprintf("is the new name for a file of partition %d, but already exists", a)
 	}
 	return sheaf.Conflict.Errorf("merge output %q: %q %s", r.name, output.Clip(path), detail).WithField("output." + r.name).
-		WithHint(sheaf.OutputConflict{}.Hint(r.merge))
+		WithHint(sheaf.OutputConflict{}.HintFor(r.merge, r.hasRows))
 }
 
 // group has the items of one path. One of them waits until all items below the path are known.

@@ -1,4 +1,4 @@
-// Package https reads inputs from web servers: a file, the members of an archive, or the files in a list of URLs.
+// Package https reads inputs from web servers: a file, the members of an archive, or the files that a list or a table names.
 //
 // The agent's configuration determines which hosts may be used, and whether they may have private addresses. The package
 // resolves a name once and dials the address that it checked. It checks each redirect in the same way. It uses
@@ -59,6 +59,7 @@ func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
 //
 //	#unpack        the members of an archive
 //	#list          the files of a list: a URL on each line, optionally followed by a path
+//	#dir           the files below the URL that a listing names
 //	#name=FILE     the file's name; default is the last part of the URL
 //	#sha256=HEX    the expected digest, which also becomes the file's identity
 //
@@ -78,6 +79,8 @@ func Opener(o Options) (source.Opener, error) {
 		}
 		s := &baseSource{client: c, cache: o.Cache, limits: o.Limits, resource: r}
 		switch {
+		case r.dir:
+			return &dirSource{baseSource: s}, nil
 		case r.list:
 			return &listSource{baseSource: s}, nil
 		case r.unpack:
@@ -89,10 +92,10 @@ func Opener(o Options) (source.Opener, error) {
 
 // resource is a parsed URL.
 type resource struct {
-	url          *url.URL // without fragment
-	name         string
-	digest       string // "sha256:…", or "" if not given
-	list, unpack bool
+	url               *url.URL // without fragment
+	name              string
+	digest            string // "sha256:…", or "" if not given
+	list, unpack, dir bool
 }
 
 // parse splits a URL and its fragment.
@@ -125,6 +128,8 @@ func parse(rawURL string) (resource, error) {
 			return resource{}, source.InvalidURL(rawURL, "sets "+key+" twice", "set it once")
 		case key == "list" && v == "":
 			r.list = true
+		case key == "dir" && v == "":
+			r.dir = true
 		case key == "unpack" && v == "":
 			r.unpack = true
 		case key == "name" && v != "":
@@ -142,7 +147,7 @@ func parse(rawURL string) (resource, error) {
 	if r.list && r.unpack {
 		return resource{}, source.InvalidURL(rawURL, "cannot be both a list and an archive", "keep one of list and unpack")
 	}
-	if !r.list && !r.unpack && (strings.Contains(r.name, "/") || source.CheckPath(r.name) != nil) {
+	if !r.list && !r.unpack && !r.dir && (strings.Contains(r.name, "/") || source.CheckPath(r.name) != nil) {
 		return resource{}, source.InvalidURL(rawURL, "names no file", "add a name: …#name=data.csv")
 	}
 	u.Fragment, u.RawFragment = "", ""

@@ -139,7 +139,7 @@ func (s *listSource) parseLine(fields []string) (r resource, filePath string, er
 	if r, err = parse(u.String()); err != nil {
 		return r, "", err
 	}
-	if r.list || r.unpack {
+	if r.list || r.unpack || r.dir {
 		return r, "", source.InvalidURL(fields[0], "is a list or an archive", "make it an input of its own")
 	}
 	if _, err := s.client.findHost(r.url); err != nil {

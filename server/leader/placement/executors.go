@@ -13,7 +13,7 @@ import (
 // next leader places the run without them.
 type executors struct {
 	mu    sync.Mutex
-	nodes []uint32 // number of each partition's node, or 0
+	nodes []uint32 // number of each upstream partition's node, or 0
 }
 
 // NoteExecutor lets some partitions of a downstream run prefer the transient node that has run them upstream. It returns the URLs of the
@@ -41,7 +41,7 @@ func (e *Evaluator) NoteExecutor(snap *state.Snapshot, down *state.Run, n *state
 	return inputs
 }
 
-// executor returns the number of the node that [Evaluator.NoteExecutor] has noted for a partition, or 0.
+// executor returns the number of the node that [Evaluator.NoteExecutor] has noted for an upstream partition, or 0.
 func (e *Evaluator) executor(down sheaf.RunID, partition int) uint32 {
 	stored, _ := e.executors.Load(down)
 	x, ok := stored.(*executors)

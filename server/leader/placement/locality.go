@@ -68,18 +68,22 @@ func listReady(snap *state.Snapshot, r *state.Run, req *scheduler.Request, l *sc
 	req.Retries = retries(snap, r, req.Ready)
 }
 
-// listDownstream is listReady for a downstream run. Each partition prefers the node that has its first input.
+// listDownstream is listReady for a downstream run. Each partition prefers the node that has the first member of its first input.
 func (e *Evaluator) listDownstream(snap *state.Snapshot, r *state.Run, req *scheduler.Request, pending, limit int, nowMs int64) {
 	req.Ready = r.Ready(nowMs, 0, min(limit, maxLocalReady))
 	req.Retries = retries(snap, r, req.Ready)
-	l, values, upstream := &scheduler.Locality{Listed: map[int]uint32{}}, map[uint32]uint32{}, snap.Upstream(r.Stage.Upstream)
+	l, values, upstream := &scheduler.Locality{Listed: map[int]uint32{}}, map[uint32]uint32{}, snap.Upstream(r.Stage.Upstream, r.Links)
 	for _, x := range req.Ready {
 		for p := x.First; p <= x.Last && upstream != nil; p++ {
-			m, ok := upstream.Origin(0, p)
+			members := upstream.Members(0, p)
+			if len(members) == 0 {
+				continue
+			}
+			m, ok := upstream.Origin(0, members[0])
 			if !ok {
 				continue
 			}
-			node := cmp.Or(e.executor(r.ID, p), m.Row.Node)
+			node := cmp.Or(e.executor(r.ID, int(members[0])), m.Row.Node)
 			if values[node] == 0 {
 				l.Nodes = append(l.Nodes, nodeID(snap, node))
 				values[node] = uint32(len(l.Nodes))

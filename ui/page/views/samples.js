@@ -1,4 +1,4 @@
-// The samples of a pipeline, as a grid of stages and samples. A cell leads to its log.
+// The samples of a pipeline, as a grid of stages and samples. A cell leads to its log, and a skipped one to that of the cause.
 import { h, show } from '../element.js';
 import { Pager } from '../list.js';
 import { poll } from '../poll.js';
@@ -9,6 +9,7 @@ import { filesText, isTerminal, pluralize, shapes } from '../format.js';
 
 /** @typedef {import('../types').Partition} Partition */
 /** @typedef {import('../types').RunStub} RunStub */
+/** @typedef {{ grid: HTMLElement, pager: Pager }} SetView */
 
 const perPage = 40;
 /** @type {Record<string, string>} */
@@ -17,31 +18,45 @@ const marks = { ...shapes, skipped: '–' };
 /** Returns a section that is hidden unless the run is one of several stages. @param {import('../types').ViewContext} context @param {{ run: import('../types').Summary }} latest */
 export function sampleGrid({ query, signal }, latest) {
   let onlyFailed = query.has('failed_samples');
-  const problem = h('div'), tools = h('p', { class: 'tools' }), content = h('div'), pager = new Pager(query, 'samples', () => reload());
-  const section = h('section', { class: 'panel', 'aria-label': 'Samples', hidden: true }, h('h2', {}, 'Samples'), tools, problem, content, pager.element);
+  const problem = h('div'), tools = h('p', { class: 'tools' }), content = h('div');
+  const section = h('section', { class: 'panel', 'aria-label': 'Samples', hidden: true }, h('h2', {}, 'Samples'), tools, problem, content);
+  /** @type {SetView[]} One for each set of stages with the same partitions. */
+  const views = [];
 
   function toggle() {
     onlyFailed = !onlyFailed;
     updateQuery({ failed_samples: onlyFailed ? 'true' : '' });
-    pager.reset();
+    for (const view of views) view.pager.reset();
   }
 
   const reload = poll(signal, problem, async (pollSignal) => {
-    const { stages: ids } = latest.run;
+    const { stages: ids, stage_sets: sets } = latest.run;
     section.hidden = !ids;
     if (!ids) return 1000;
     const found = /** @type {RunStub[]} */ ((await read('/jobs', { ids: ids.join(',') }, pollSignal)).data);
-    const stages = ids.flatMap((id) => found.filter((run) => run.id === id)), total = Math.max(...stages.map((run) => run.partitions.total));
-    const from = Number(pager.token) || 0, failed = stages.reduce((n, run) => n + run.partitions.failed, 0);
-    const numbers = onlyFailed ? await failedSamples(stages, from, pollSignal) : Array.from({ length: Math.min(perPage + 1, total - from) }, (_, i) => from + i);
-    const shown = numbers.slice(0, perPage);
-    const cells = await Promise.all(stages.map((run) => partitionsOf(run, { partitions: shown.join(','), files: true }, pollSignal)));
-    show(tools, (failed > 0 || onlyFailed) && h('button', { 'aria-pressed': String(onlyFailed), onclick: toggle }, 'Only failed samples'));
-    show(content, grid(stages, shown, cells));
-    pager.update(String(numbers[perPage] ?? ''), pluralize(total, 'sample') + (failed ? `, ${pluralize(failed, 'failure')}` : ''));
-    return stages.every((run) => isTerminal(run.status)) ? 3000 : 1000;
+    await Promise.all((sets ?? [ids]).map((set, i) => {
+      if (!views[i]) {
+        views[i] = { grid: h('div'), pager: new Pager(query, i ? `samples${i + 1}` : 'samples', () => reload()) };
+        content.append(views[i].grid, views[i].pager.element);
+      }
+      return showSet(views[i], set.flatMap((id) => found.filter((run) => run.id === id)), onlyFailed, sets ? 'row' : 'sample', pollSignal);
+    }));
+    const hasFailed = found.some((run) => run.partitions.failed > 0);
+    show(tools, (hasFailed || onlyFailed) && h('button', { 'aria-pressed': String(onlyFailed), onclick: toggle }, 'Only failed samples'));
+    return found.every((run) => isTerminal(run.status)) ? 3000 : 1000;
   });
   return section;
+}
+
+/** Shows one page of some stages that have the same partitions. @param {SetView} view @param {RunStub[]} stages @param {boolean} onlyFailed @param {string} noun @param {AbortSignal} signal */
+async function showSet(view, stages, onlyFailed, noun, signal) {
+  const total = Math.max(0, ...stages.map((run) => run.partitions.total)), from = Number(view.pager.token) || 0;
+  const failed = stages.reduce((n, run) => n + run.partitions.failed, 0);
+  const numbers = onlyFailed ? await failedSamples(stages, from, signal) : Array.from({ length: Math.min(perPage + 1, total - from) }, (_, i) => from + i);
+  const shown = numbers.slice(0, perPage);
+  const cells = await Promise.all(stages.map((run) => partitionsOf(run, { partitions: shown.join(','), files: true }, signal)));
+  show(view.grid, grid(stages, shown, cells));
+  view.pager.update(String(numbers[perPage] ?? ''), pluralize(total, noun) + (failed ? `, ${pluralize(failed, 'failure')}` : ''));
 }
 
 /** @param {RunStub} run @param {import('../request.js').Query} query @param {AbortSignal} signal @returns {Promise<Partition[]>} */
@@ -60,7 +75,7 @@ async function failedSamples(stages, from, signal) {
 function grid(stages, numbers, cells) {
   const names = numbers.map((n) => {
     const p = cells[0].find((x) => x.index === n);
-    return p?.row ? p.row[Object.keys(p.row)[0]] : p?.file ? filesText(p.file) : String(n);
+    return p?.name || (p?.file ? filesText(p.file) : String(n));
   });
   return h('div', { class: 'slices', tabindex: 0, role: 'group', 'aria-label': 'Grid of samples' }, h('table', {},
     h('thead', {}, h('tr', {}, h('td', {}), names.map((name) => h('th', { scope: 'col', title: name }, h('span', {}, name))))),
@@ -71,6 +86,8 @@ function grid(stages, numbers, cells) {
 /** @param {RunStub} run @param {string} sample @param {Partition} [p] */
 function cell(run, sample, p) {
   const state = p?.skipped ? 'skipped' : p?.state ?? 'pending', text = `${run.name} ${sample} ${state}`;
-  return h('td', { class: state, 'aria-label': text, title: [text, p?.reason].filter(Boolean).join(': ') }, p && (p.attempt > 0 || state === 'reused')
-    ? link('/run/' + encodeURIComponent(run.id), marks[state], '', { log: String(p.index), stream: state === 'failed' ? 'stderr' : '' }) : marks[state]);
+  const cause = p?.skipped_for, hasLog = p && (p.attempt > 0 || state === 'reused');
+  const log = cause ?? (hasLog ? { run: run.id, partition: p.index } : undefined);
+  return h('td', { class: state, 'aria-label': text, title: [text, p?.reason].filter(Boolean).join(': ') }, log
+    ? link('/run/' + encodeURIComponent(log.run), marks[state], '', { log: String(log.partition), stream: cause || state === 'failed' ? 'stderr' : '' }) : marks[state]);
 }
