@@ -27,7 +27,7 @@ func (r *Reader) OpenMembers(members []source.Member) source.Source {
 			results[m.URL] = &result{reader: r, run: sheaf.RunID(run), output: name}
 		}
 		x := results[m.URL]
-		x.end, u.members[i] = max(x.end, m.Partition+1), member{m, x.partitionSource(m.Partition)}
+		x.end, u.members[i] = max(x.end, m.Partition+1), member{m, x.partitionSource(m.Partition, m.Only)}
 	}
 	return u
 }

@@ -19,18 +19,19 @@ func (r *Reader) OpenAttempt(rawURL string, partition int, attempt uint32, diges
 	run, name, _ := sheaf.CutResult(rawURL)
 	x := &result{reader: r, run: sheaf.RunID(run), output: name}
 	x.fixed = &location{node: r.Node, run: x.run, partition: partition, attempt: attempt, digest: digest}
-	return x.partitionSource(partition)
+	return x.partitionSource(partition, "")
 }
 
-func (x *result) partitionSource(partition int) *merged.Source {
+// partitionSource opens the output of a partition. If only is set, the source may lack other paths.
+func (x *result) partitionSource(partition int, only string) *merged.Source {
 	lines := func(ctx context.Context) ([]byte, error) {
-		return withRetry(ctx, func(refresh bool) ([]byte, error) { return x.partitionLines(ctx, partition, refresh) })
+		return withRetry(ctx, func(refresh bool) ([]byte, error) { return x.partitionLines(ctx, partition, only, refresh) })
 	}
 	return merged.New(merged.Config{Output: x.output, Open: x.open, OpenStored: x.openStored, Corrupt: x.corrupt, Lines: lines})
 }
 
 // partitionLines returns the manifest that a merge of this partition alone would make.
-func (x *result) partitionLines(ctx context.Context, partition int, refresh bool) ([]byte, error) {
+func (x *result) partitionLines(ctx context.Context, partition int, only string, refresh bool) ([]byte, error) {
 	loc, err := x.locate(ctx, partition, refresh)
 	if empty := output.Digest(nil); err != nil || bytes.Equal(loc.digest, empty[:]) {
 		return nil, err
@@ -43,11 +44,27 @@ func (x *result) partitionLines(ctx context.Context, partition int, refresh bool
 		defer r.Close()
 		return io.ReadAll(io.LimitReader(r, 2*wire.MaxManifest))
 	}
-	encoded, err := x.readManifest(ctx, loc)
-	if err != nil {
-		return nil, err
+	attempt := sheaf.Part{Partition: partition, Attempt: loc.attempt, Node: loc.node}
+	m := x.reader.scattered.Load()
+	if m == nil || !bytes.Equal(m.digest, loc.digest) {
+		encoded, err := x.readManifest(ctx, loc)
+		if err != nil {
+			return nil, err
+		}
+		m = &decodedManifest{digest: loc.digest}
+		if m.Manifest, err = output.DecodeCommitted(encoded, loc.digest, attempt); err != nil {
+			return nil, err
+		}
 	}
-	return output.MergeOne(encoded, loc.digest, x.output, sheaf.Part{Partition: partition, Attempt: loc.attempt, Node: loc.node})
+	if only != "" {
+		x.reader.scattered.Store(m)
+	}
+	return m.Lines(x.output, only, attempt), nil
+}
+
+type decodedManifest struct {
+	output.Manifest
+	digest []byte
 }
 
 // readManifest reads the manifest of an output, here or on the node that has it.

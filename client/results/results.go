@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -40,6 +41,9 @@ type Reader struct {
 	// Swarm, if set, fetches shared files together with other nodes, and Logger reports when that fails.
 	Swarm  *swarm.Peer
 	Logger *slog.Logger
+
+	// scattered is the last manifest of which a task has taken one part. The next tasks take the others, so each would decode all.
+	scattered atomic.Pointer[decodedManifest]
 }
 
 type grantsKey struct{}

@@ -6,7 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path"
-	"slices"
+	"sort"
 	"strings"
 
 	"encoding/binary"
@@ -112,16 +112,32 @@ func (m Manifest) Content() uint64 {
 
 // MergeOne returns the lines that a merge of one attempt alone would have for an output. It checks the attempt's manifest by its digest.
 func MergeOne(encoded, digest []byte, output string, attempt sheaf.Part) ([]byte, error) {
+	m, err := DecodeCommitted(encoded, digest, attempt)
+	return m.Lines(output, "", attempt), err
+}
+
+// DecodeCommitted is [Decode] for the manifest of an attempt, which must have a digest.
+func DecodeCommitted(encoded, digest []byte, attempt sheaf.Part) (Manifest, error) {
 	if found := Digest(encoded); !bytes.Equal(digest, found[:]) {
-		return nil, sheaf.Unavailable.Errorf("node %s has another output of partition %d than the committed one", attempt.Node,
+		return Manifest{}, sheaf.Unavailable.Errorf("node %s has another output of partition %d than the committed one", attempt.Node,
 			attempt.Partition)
 	}
-	m, err := Decode(encoded)
-	m.Files = slices.DeleteFunc(m.Files, func(f sheaf.File) bool { return f.Output != output })
-	for i := range m.Files {
-		f := &m.Files[i]
+	return Decode(encoded)
+}
+
+// Lines is [MergeOne] for a decoded manifest. It leaves out the paths that do not begin with prefix, unless a link may lead to them.
+func (m Manifest) Lines(output, prefix string, attempt sheaf.Part) (lines []byte) {
+	first := sort.Search(len(m.Files), func(i int) bool { f := &m.Files[i]; return f.Output > output || f.Output == output && f.Path >= prefix })
+	for _, f := range m.Files[first:] {
+		if f.Output != output || !strings.HasPrefix(f.Path, prefix) {
+			break
+		}
+		if f.Link != "" && prefix != "" {
+			return m.Lines(output, "", attempt)
+		}
 		attempt.Size, attempt.SHA256 = f.Size, f.SHA256
 		f.Object, f.Header, f.Parts = nil, "", []sheaf.Part{attempt}
+		lines = append(f.AppendJSON(lines), '\n')
 	}
-	return m.Encode(), err
+	return lines
 }

@@ -281,13 +281,14 @@ func TestValuesOfGroups(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
 	p.write("samples.csv", "sample,site,lane\nA,liver,1\nB,lung,2\nA,liver,3\n")
-	p.write("worker.py", `import json, os, sys
+	p.write("worker.py", `import json, os
+replies = open(os.environ["SHEAF_WORKER_OUT"], "w")
+print('{"ready":1}', file=replies, flush=True)
 for line in open(os.environ["SHEAF_WORKER_IN"]):
     request = json.loads(line)
     with open(os.path.join(request["out"], request["row"]["sample"]), "w") as out:
         print(sorted(request["row"]), sorted(k for k in request["env"] if "ROW" in k), file=out)
-    with open(os.environ["SHEAF_WORKER_OUT"], "a") as replies:
-        print(json.dumps({"id": request["id"]}), file=replies)
+    print(json.dumps({"id": request["id"], "exit_code": 0}), file=replies, flush=True)
 `)
 	p.write("p.hcl", `job "first" {
   split {
@@ -306,18 +307,49 @@ job "second" {
   }
   output "o" {}
 }`)
-	got := p.script("agent run p.hcl -o out >&2; cat out/first/o/* out/second/o/*")
+	got := p.script("agent run p.hcl -o out >&2; cat out/first/o/* out/second/o/*; cut -d , -f 1-4 out/second/results.csv")
 	const want = `liver 1
 lung 2
 ['sample', 'site'] ['SHEAF_ROW_SAMPLE', 'SHEAF_ROW_SITE']
 ['lane', 'sample', 'site'] ['SHEAF_ROW_LANE', 'SHEAF_ROW_SAMPLE', 'SHEAF_ROW_SITE']
+sample,site,lane,status
+A,liver,,succeeded
+B,lung,2,succeeded
 `
-	if got != want {
+	if got = strings.NewReplacer("\r", "", "\ufeff", "").Replace(got); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	p.write("p.hcl", strings.Replace(harness.ReadFile(t, p.dir, "p.hcl"), "partition.row.lane", "row.lane", 1))
 	if out := p.run("state", 2, "run", "p.hcl"); !strings.Contains(out, `"1" in row 1 and "3" in row 3`) {
 		t.Errorf("got\n%s\nwant the two rows", out)
+	}
+}
+
+// TestStageWithOwnShell: the check of a script's values took each column of a stage for a parameter of a sweep, and crashed.
+func TestStageWithOwnShell(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("p.hcl", `job "first" {
+  split { rows = [{ sample = "a", lane = "1" }] }
+  shell = "echo > o/x"
+  output "o" {}
+}
+job "second" {
+  input "i" { source = "job://first/o" }
+  split {
+    from  = "i"
+    sweep = { chr = ["X"] }
+  }
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["-c", "echo ${row.lane} ${row.chr}"]
+    }
+  }
+}`)
+	if got := p.script("agent run p.hcl"); got != "1 X\n" {
+		t.Errorf("got %q, want the lane and the chromosome", got)
 	}
 }
 

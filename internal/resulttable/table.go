@@ -84,9 +84,11 @@ func (t *Table) writePartition(p *sheaf.Partition, lastLine string) error {
 		rows = []sheaf.NamedValues{p.Row}
 	}
 	for _, row := range rows {
-		var cells []string
-		for _, v := range row {
-			cells = append(cells, v.Value)
+		cells := make([]string, len(t.columns))
+		for i, name := range t.columns {
+			if len(row) > 0 && row[0].Name == name { // a group has no value for a column in which its rows differ
+				cells[i], row = row[0].Value, row[1:]
+			}
 		}
 		if err := t.rows.Write(append(cells, outcome...)); err != nil {
 			return err

@@ -69,8 +69,13 @@ func knownValues(job *sheaf.Job, ref string, params map[string]string) iter.Seq[
 		return slices.Values(values)
 	}
 	i := max(0, slices.Index(columns, column)) // an item is the only column
-	if job.Split.Rows == nil {
-		return slices.Values(job.Split.Sweep[i].Values)
+	if job.Split.Rows == nil {                 // a stage knows only those of its own sweep
+		for _, p := range job.Split.Sweep {
+			if p.Name == columns[i] {
+				values = p.Values
+			}
+		}
+		return slices.Values(values)
 	}
 	return func(yield func(string) bool) {
 		for row := range job.Split.Rows.All() {

@@ -24,7 +24,7 @@ import (
 var parts = []part{
 	{"everyday", "the commands that users type most, vs. xargs, make and the like", (*bench).everyday},
 	{"pipelines", "the first run of three pipelines, vs. Snakemake", (*bench).firstRuns},
-	{"samples", "a pipeline over a sheet of samples, vs. Snakemake", (*bench).samples},
+	{"samples", "pipelines over a sheet of samples, vs. Snakemake", (*bench).samples},
 	{"start", "starting an agent, and its memory when idle", (*bench).start},
 	{"latency", "one no-op from submission to seen commit", (*bench).latency},
 	{"wasm", "no-op WebAssembly partitions on one agent", (*bench).wasm},

@@ -63,36 +63,47 @@ END
 	writeSheet   = `{ echo sample,file; ls texts | sed 's/\(.*\).txt/s\1,&/'; } >samples.csv; `
 )
 
-// samples times a pipeline beside Snakemake: a first run, an unchanged one, and one with a new sample.
+// sheetPipeline is a pipeline for both tools, at one size.
+type sheetPipeline struct {
+	key, unit string
+	n         int
+	// The goals of a first run, and of a later one.
+	goal, laterGoal float64
+
+	job, setup, check string
+	add               string // adds one unit to the sheet
+}
+
+func copiedSamples(n int, goal float64) sheetPipeline {
+	return sheetPipeline{key: "samples", unit: "sample", n: n, goal: goal, laterGoal: 0.5, job: samplesJobs,
+		setup: smallTexts + writeSheet + writeSnakefile, check: "cmp out/all result/summary/report/all",
+		add: "echo new $pair >texts/new$pair.txt; " + writeSheet}
+}
+
+// samples times pipelines beside Snakemake: a first run, an unchanged one, and one with a new row.
 func (b *bench) samples(ctx context.Context) error {
 	s, err := b.newShellBench(ctx)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(s.dir)
-	for _, size := range []struct {
-		n    int
-		goal float64
-	}{{200, 0.5}, {2000, 0.3}} {
-		n := size.n
-		key, name := fmt.Sprint("samples.", n), fmt.Sprintf("samples: %d, ", n)
+	for _, p := range []sheetPipeline{copiedSamples(200, 0.5), copiedSamples(2000, 0.3), pairedLanes(200, 0.75), pairedLanes(2000, 0.5)} {
+		key, name := fmt.Sprint(p.key, ".", p.n), fmt.Sprintf("%s: %d, ", p.key, p.n)
 		if !strings.Contains(key, b.rowKey) {
 			continue
 		}
 		r := &everydayRun{shellBench: s, work: filepath.Join(s.dir, key)}
-		row := everydayRow{key: key, name: name + "first run", goal: size.goal, n: n, job: samplesJobs,
-			setup: smallTexts + writeSheet + writeSnakefile, reset: forgetAll + "; rm -rf .snakemake",
-			own: runPipeline, peer: runSnakemake,
-			check: "cmp out/all result/summary/report/all"}
+		row := everydayRow{key: key, name: name + "first run", goal: p.goal, n: p.n, job: p.job, setup: p.setup,
+			reset: forgetAll + "; rm -rf .snakemake", own: runPipeline, peer: runSnakemake, check: p.check}
 		if err := r.measureRow(ctx, row); err != nil {
 			return err
 		}
 		time.Sleep(time.Duration(r.scale * float64(inputAge)))
-		row.key, row.name, row.reset, row.goal = key+".unchanged", name+"unchanged", keepAll, 0.5
+		row.key, row.name, row.reset, row.goal = key+".unchanged", name+"unchanged", keepAll, p.laterGoal
 		if err := r.compareRow(ctx, row); err != nil {
 			return err
 		}
-		row.key, row.name, row.reset = key+".new", name+"one new sample", "echo new $pair >texts/new$pair.txt; "+writeSheet
+		row.key, row.name, row.reset = key+".new", name+"one new "+p.unit, p.add
 		if err := r.compareRow(ctx, row); err != nil {
 			return err
 		}
