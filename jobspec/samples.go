@@ -53,6 +53,11 @@ func (c *checker) from(j *sheaf.Job) {
 	case len(f.Columns) == 0 && !c.allowUnreadFiles:
 		c.fail(field, "from needs the job that writes its input", "", "put both jobs into one file, and run that with `agent job run`")
 	}
+	for _, name := range f.Key {
+		if !slices.Contains(f.Columns, name) && !slices.Contains(j.Split.GroupColumns(), name) { // the split reports those
+			c.fail(field, fmt.Sprintf("the key %s is not among the columns", quoted(name)), "", "submit the file with all stages")
+		}
+	}
 	var names []string
 	for _, in := range j.Inputs {
 		names = append(names, in.Name)

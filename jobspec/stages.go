@@ -68,7 +68,7 @@ func withNew(names, more []string) []string {
 
 // CheckStages derives the rows of the stages that gather, pair or scatter, as far as the tables in jobs determine them. So an error in a
 // sheet stops a pipeline before any task. It also chooses the columns that name their partitions. All jobs must have inherited.
-func CheckStages(jobs []*sheaf.Job) error {
+func CheckStages(jobs []*sheaf.Job) (warnings []string, err error) {
 	for _, first := range jobs {
 		chain := Chain(first, jobs)
 		if !slices.ContainsFunc(chain, (*sheaf.Job).UsesGroups) {
@@ -76,11 +76,18 @@ func CheckStages(jobs []*sheaf.Job) error {
 		}
 		stages, err := deriveStages(chain)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		nameRows(chain, stages[first])
+		for _, job := range chain {
+			for k, up := range Upstream(job, chain) {
+				if warning := stages[up].NearMiss(job.FromInputs()[k]); warning != "" {
+					warnings = append(warnings, warning)
+				}
+			}
+		}
 	}
-	return nil
+	return warnings, nil
 }
 
 // KnownRows returns the keys of the rows that a job will have, within the limit of a trial. The rows that a first job groups stay apart.
@@ -155,10 +162,14 @@ func nameRows(chain []*sheaf.Job, first *rows.Stage) {
 
 // Ties returns how the stages after a first job join its rows. The columns that stages add join none.
 func Ties(first *sheaf.Job, all []*sheaf.Job) (ties []sheaf.Tie) {
+	chain := Chain(first, all)
+	columns := slices.DeleteFunc(slices.Clone(first.Split.StageColumns()), func(name string) bool {
+		return slices.ContainsFunc(chain, func(j *sheaf.Job) bool { return slices.Contains(j.Split.AddedColumns(), name) })
+	})
 	add := func(own, other []string) {
 		var t sheaf.Tie
 		for i := range own {
-			if columns := first.Split.StageColumns(); slices.Contains(columns, own[i]) && slices.Contains(columns, other[i]) {
+			if slices.Contains(columns, own[i]) && slices.Contains(columns, other[i]) {
 				t.Own, t.Other = append(t.Own, own[i]), append(t.Other, other[i])
 			}
 		}
@@ -166,16 +177,18 @@ func Ties(first *sheaf.Job, all []*sheaf.Job) (ties []sheaf.Tie) {
 			ties = append(ties, t)
 		}
 	}
-	for _, job := range Chain(first, all)[1:] {
+	for _, job := range chain[1:] {
 		if by := job.Split.GroupColumns(); by != nil {
 			add(by, by)
 		}
-		for _, in := range job.Inputs {
+		for k, in := range job.FromInputs() {
 			var own, other []string
 			for _, c := range in.Where.References() {
 				own, other = append(own, c.Own), append(other, c.Column)
 			}
-			if own != nil {
+			// A trial notices a missing partner, unless the input may be empty. Without a common column, any row may be that.
+			isKey := func(name string) bool { return slices.Contains(job.Split.Key(), name) }
+			if own != nil || in.AllowEmpty && !givesRows(job, in) && !slices.ContainsFunc(Upstream(job, all)[k].Split.Key(), isKey) {
 				add(own, other)
 			}
 		}

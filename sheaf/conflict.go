@@ -37,10 +37,14 @@ func (c OutputConflict) Hint(merge string) string {
 	return `write to names that hold ${partition.index}, or set on_conflict to "rename" or "last", or merge to "none"`
 }
 
-// HintFor is like Hint for a job that may have rows. There "last" would drop the file of a sample.
-func (c OutputConflict) HintFor(merge string, hasRows bool) string {
-	if merge == MergeConcat || !hasRows {
-		return c.Hint(merge)
+// HintFor is like Hint for an output of a job that may have rows. There "last" would drop the file of a sample.
+func (c OutputConflict) HintFor(o Output, hasRows bool) string {
+	switch {
+	case o.Merge == MergeConcat || !hasRows:
+		return c.Hint(o.Merge)
+	case o.Intermediate:
+		return `samples can share names only in an output that nothing but from reads: write to names that differ in each row, ` +
+			`or set on_conflict to "rename"`
 	}
 	return `if these rows belong together, add group_by = "COLUMN" to the split; or write to names that differ in each row, ` +
 		`or set on_conflict to "rename"`

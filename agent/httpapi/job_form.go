@@ -189,7 +189,8 @@ func (f *jobForm) complete(ctx context.Context, jobs []*sheaf.Job) error {
 		}
 		jobspec.CutSources(job, jobs, nil)
 	}
-	return jobspec.CheckStages(jobs)
+	_, err := jobspec.CheckStages(jobs)
+	return err
 }
 
 // unreadTable returns the name of the file with a job's rows, or "".

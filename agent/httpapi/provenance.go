@@ -268,6 +268,9 @@ func (a *API) writeParts(ctx context.Context, o *provenanceBuilder, atoms int, o
 			p := &batch[read.Partition-batch[0].Partition]
 			o.complete(p)
 			p.Key, p.AtomsAll = read.Key, read.Total
+			if s := o.run.Job.Split; o.run.Job.IsDownstream() && s.From.Key != nil { // its row may have mixed values
+				p.Key = s.Identify(s.NameValues(read.Key)).Name()
+			}
 			p.Atoms = appendAtoms(nil, read.Atoms)
 			err := out.write(api.ProvenanceLine{Part: p})
 			p.Atoms = nil

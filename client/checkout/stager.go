@@ -42,7 +42,7 @@ func (s *stager) stage(ctx context.Context, job *sheaf.Job, all sheaf.Shard) ([]
 		return nil, err
 	}
 	for _, m := range tree.Mounts {
-		if slices.ContainsFunc(atoms, func(a sheaf.Atom) bool { return a.Path == m.Target && a.Identity == "" }) {
+		if slices.ContainsFunc(atoms, func(a sheaf.Atom) bool { return a.Path == m.Target && a.Identity == "" && !job.Split.IsFrom(a.Input) }) {
 			s.warnIfNewer(m)
 		}
 	}

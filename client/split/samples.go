@@ -76,7 +76,8 @@ func (f *sampleFiles) add(v *shard.View, row rows.Row) error {
 		}
 		if problem != "" {
 			return sheaf.Invalid.Errorf("%q of input %q %s", file.Path, in.Name, problem).WithField("files").
-				WithHint("correct the row, or put the file itself below the source; an empty cell names no file")
+				WithHint("a path starts at the source of the input: correct the row or the source, or put the file itself there; " +
+					"an empty cell names no file")
 		}
 		v.Atoms, v.Bytes = append(v.Atoms, a), v.Bytes+a.Size
 		return nil

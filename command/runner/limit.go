@@ -68,8 +68,9 @@ func (r *Runner) limit(job *sheaf.Job, jobs []*sheaf.Job) error {
 		return nil
 	}
 	taken, err := rows.TrialKeys(s)
-	if err == nil {
-		r.UI.Notef("-limit %d takes %s of job %q, with those that belong together", r.Limit, phrase.Count(len(taken), "row"), job.Name)
+	if err == nil && s.Rows != nil {
+		r.UI.Notef("-limit %d takes %d of the %s of job %q, with those that belong together", r.Limit, len(taken),
+			phrase.Count(s.Rows.Len(), "row"), job.Name)
 	}
 	return err
 }

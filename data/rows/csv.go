@@ -269,6 +269,9 @@ func (t *csvReader) hasRowNames(row [][]byte) bool {
 // raggedHint returns the remedy for a row with the wrong number of values.
 func (t *csvReader) raggedHint(values int) string {
 	switch first := t.out.Count+t.blank == 0 && !t.noHeader; {
+	case first && values > len(t.out.Columns) && len(t.options.Required) > 0 && len(t.out.Columns) == 1:
+		return fmt.Sprintf("no line names all of the columns %.40q: correct their spelling, and delete any title above them; "+
+			"or set separator (-separator)", t.options.Required)
 	case first && len(t.out.Columns) == 1:
 		return fmt.Sprintf("the first line must name the columns, and it is %.60q: "+
 			"delete any title above them; or set separator (-separator)",

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
@@ -49,6 +50,9 @@ func (m *mount) open(job *sheaf.Job, isFirst bool) error {
 	for _, in := range m.inputs {
 		in.partitions = slices.Repeat([]int32{-1}, len(m.rows))
 		for partition, entry := range in.entries {
+			if entry >= 0 && in.partitions[entry] >= 0 {
+				return m.replicateError(in, partition, entry)
+			}
 			if entry >= 0 {
 				in.partitions[entry] = int32(partition)
 			}
@@ -56,9 +60,7 @@ func (m *mount) open(job *sheaf.Job, isFirst bool) error {
 	}
 	hadRows := slices.ContainsFunc(m.inputs, func(in *mountInput) bool { return len(in.stage.Rows) > 0 })
 	if isFirst && hadRows && m.rows == nil && !job.Trial && !job.Split.AllowEmpty {
-		return sheaf.Invalid.Errorf("input %q selects none of the %d rows of job %q", m.inputs[0].Name, len(m.inputs[0].stage.Rows),
-			m.inputs[0].stage.Job.Name).WithField("split.from").
-			WithHint("compare its where and unless with the sheet, also in their letter case; or set allow_empty = true in the split")
+		return m.inputs[0].noRowsError()
 	}
 	if isFirst && job.Split.GroupBy == "" { // each row reads the entry that it comes from
 		return nil
@@ -137,11 +139,39 @@ func (m *mount) findShared(in *mountInput, partition int, equal []int32) (int32,
 		}
 	}
 	if len(equal) > 1 {
-		return -1, sheaf.Invalid.Errorf("inputs %q and %q share a mount, but row %d (%s) is there several times", m.inputs[0].Name, in.Name,
-			partition+1, describe(m.columns, sheaf.RowValues(m.rows[equal[0]]))).WithField("split.from").
-			WithHint("add a column that tells these rows apart")
+		return -1, m.replicateError(in, partition, equal[0])
 	}
 	return equal[0], nil
+}
+
+func (m *mount) replicateError(in *mountInput, partition int, entry int32) error {
+	return sheaf.Invalid.Errorf("inputs %q and %q share a mount, but row %d (%s) is there several times", m.inputs[0].Name, in.Name,
+		partition+1, describe(m.columns, sheaf.RowValues(m.rows[entry]))).WithField("split.from").
+		WithHint("add a column that tells these rows apart")
+}
+
+// maxShownValues limits how many values of a column an error lists.
+const maxShownValues = 5
+
+// noRowsError describes an input that selects nothing, with the values that one of its columns has.
+func (in *mountInput) noRowsError() error {
+	problem := fmt.Sprintf("input %q selects none of the %d rows of job %q", in.Name, len(in.stage.Rows), in.stage.Job.Name)
+	for _, c := range slices.Concat(in.Where.Conditions(), in.Unless.Conditions()) {
+		var values []string
+		column := slices.Index(in.stage.Job.Split.StageColumns(), c.Column)
+		for i := 0; i < len(in.stage.Rows) && len(values) < maxShownValues; i++ {
+			value := sheaf.RowValues(in.stage.Rows[i])[column]
+			if quoted := strconv.Quote(sheaf.Shorten(value, maxShownValue)); !sheaf.IsMixed(value) && !slices.Contains(values, quoted) {
+				values = append(values, quoted)
+			}
+		}
+		if len(values) == maxShownValues {
+			values = append(values, "others")
+		}
+		problem += fmt.Sprintf(", in which %s is %s", c.Column, strings.Join(values, " or "))
+	}
+	return sheaf.Invalid.New(problem).WithField("split.from").
+		WithHint("correct its where or unless, which compare text; or set allow_empty = true in the split")
 }
 
 // filter returns the test of an input's where and unless, without the references.

@@ -16,7 +16,7 @@ import (
 func ReadSheet(ctx context.Context, name string, in io.Reader, job *sheaf.Job, names []string) (*Table, error) {
 	s := job.Split
 	o := Options{Settings: dialect.Settings{Separator: s.Separator, Quotes: s.Quotes}, AllowEmpty: s.AllowEmpty && s.Sheet != nil,
-		Required: names}
+		Required: slices.DeleteFunc(slices.Clone(names), number.MatchString)} // those may be values
 	if s.Comments == nil && job.HasSamples() {
 		o.Comments = RejectComments
 	} else if s.Comments != nil && *s.Comments {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
@@ -47,6 +48,21 @@ func TrialKeys(s *sheaf.Split) (keys []string, err error) {
 	return keys, err
 }
 
+// NearMiss returns a warning if a row of the stage differs from a value in the where or unless of an input only in letter case or in
+// spaces around it. It returns "" otherwise.
+func (s *Stage) NearMiss(in sheaf.Input) string {
+	for _, c := range slices.Concat(in.Where.Conditions(), in.Unless.Conditions()) {
+		column := slices.Index(s.Job.Split.StageColumns(), c.Column)
+		for i := 0; c.Own == "" && column >= 0 && i < len(s.Rows); i++ {
+			if value := sheaf.RowValues(s.Rows[i])[column]; value != c.Value && strings.EqualFold(strings.TrimSpace(value), c.Value) {
+				return fmt.Sprintf("input %q selects rows of job %q by %q, but row %d has %q in column %q\n"+
+					"if that is the same, spell it in the same way", in.Name, s.Job.Name, c.Value, i+1, value, c.Column)
+			}
+		}
+	}
+	return ""
+}
+
 // UniqueColumn returns the first column in which all rows differ, or else the first.
 func (s *Stage) UniqueColumn() string {
 	columns := s.Job.Split.StageColumns()
@@ -87,6 +103,9 @@ func Derive(job *sheaf.Job, upstream []*Stage, yield func(Row) error) error {
 	return err
 }
 
+// maxMembers bounds the time for which the servers decode the links of a stage, and apply nothing else.
+const maxMembers = 2 * sheaf.MaxPartitions
+
 // derivation is one call of Derive.
 type derivation struct {
 	job     *sheaf.Job
@@ -95,16 +114,22 @@ type derivation struct {
 	mounts  []*mount // in the order of from
 	yield   func(Row) error
 	last    Row
+	order   map[string]int // of the inputs in the job
+	members int            // of all rows so far
 }
 
 func (d *derivation) openMounts(upstream []*Stage) error {
 	inputs := d.job.FromInputs()
+	d.order = map[string]int{}
+	for i, in := range inputs {
+		d.order[in.Name] = i
+	}
 	names := d.job.Split.From.Inputs
 	if !d.job.IsLinked() { // all have the same partitions
 		names = names[:1]
 	}
 	for _, name := range names {
-		i := slices.IndexFunc(inputs, func(in sheaf.Input) bool { return in.Name == name })
+		i := d.order[name]
 		m := slices.IndexFunc(d.mounts, func(m *mount) bool { return m.inputs[0].Mount == inputs[i].Mount })
 		if m < 0 {
 			m, d.mounts = len(d.mounts), append(d.mounts, &mount{})
@@ -178,6 +203,12 @@ func (d *derivation) emit(entry int, row []string) error {
 	if err != nil {
 		return err
 	}
+	if d.members += len(d.last.Members); d.members > maxMembers {
+		return sheaf.TooLarge.New("the tasks of the stage read too many upstream partitions in all").WithField("split.from").
+			WithLimitf("%d", maxMembers).WithHint("gather those that many tasks read in a stage before this one")
+	}
+	// The log compares the outputs in this order, and only the fingerprint says which input has which.
+	slices.SortStableFunc(d.last.Members, func(a, b shard.Atom) int { return cmp.Compare(d.order[a.Input], d.order[b.Input]) })
 	return d.yield(d.last)
 }
 

@@ -58,6 +58,9 @@ func NewFingerprinter(job *sheaf.Job) *Fingerprinter {
 		if f.projects = job.HasSamples(); f.projects && f.batch != "" {
 			f.batch = sheaf.RowKey(append([]string{s.GroupBy}, s.GroupAlso...))
 		}
+		if s.From != nil && s.From.Key != nil && sheaf.RefersTo(&job.Task, "item.key") {
+			f.batch = sheaf.RowKey(s.From.Key)
+		}
 	}
 	for _, in := range job.Inputs {
 		f.sources[in.Name] = in.Source

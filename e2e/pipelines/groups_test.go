@@ -208,7 +208,7 @@ func TestGroupErrors(t *testing.T) {
 		{"N1,P1,normal,https://lab.test/run/e", "", "", `source = "https://lab.test/run/"`},
 		{"N1,P1,normal,/elsewhere/e", "", "", `the absolute path "/elsewhere/e" is not below`},
 		{"", `{ status = "tumour" }`, `{ state = "tumour" }`, `selects by "state", which is no column of job "merge"`},
-		{"", `{ status = "tumour" }`, `{ status = "tumor" }`, `selects none of the 2 rows`},
+		{"", `{ status = "tumour" }`, `{ status = "tumor" }`, `selects none of the 2 rows of job "merge", in which status is "normal" or "tumour"`},
 		{"", `{ status = "tumour" }`, `{ status = "${row.status}" }`, "in the first input of from"},
 		{"", `"${row.patient}"`, `"P${row.patient}"`, "either text or one column"},
 		{"", `"${row.patient}"`, `"${row.patent}"`, `did you mean "patient"`},
@@ -258,12 +258,22 @@ func TestSheetsAsSaved(t *testing.T) {
 	}
 }
 
+// TestNearMissOfWhere: the sample would drop out silently.
+func TestNearMissOfWhere(t *testing.T) {
+	t.Parallel()
+	p := newTumourProject(t)
+	p.write("samples.csv", cleanSheet+"T3,P1,Tumour,a\n")
+	if out := p.run("state", 0, "job", "validate", "p.hcl"); !strings.Contains(out, `row 3 has "Tumour" in column "status"`) {
+		t.Errorf("got\n%s\nwant a warning", out)
+	}
+}
+
 // TestTrialOfGroups: a trial takes a whole patient, also if it uploads, and the full run reuses it.
 func TestTrialOfGroups(t *testing.T) {
 	t.Parallel()
 	p := newTumourProject(t)
 	p.write("samples.csv", strings.Replace(cleanSheet, "T1,", "T2,P2,tumour,e\nN2,P2,normal,f\nT1,", 1))
-	if out := p.run("state", 0, "run", "p.hcl", "-limit", "1"); !strings.Contains(out, "takes 3 rows") {
+	if out := p.run("state", 0, "run", "p.hcl", "-limit", "1"); !strings.Contains(out, "takes 3 of the 5 rows") {
 		t.Errorf("got\n%s\nwant the number of rows", out)
 	}
 	p.wantRan("the trial", "align a", "align b c", "align d", "merge N1", "merge T1", "call T1 1", "call T1 2", "gather T1")
@@ -350,6 +360,66 @@ job "second" {
 }`)
 	if got := p.script("agent run p.hcl"); got != "1 X\n" {
 		t.Errorf("got %q, want the lane and the chromosome", got)
+	}
+}
+
+// TestEditsOfLinkedStage: each of these edits leaves the row and the upstream outputs as they are, and changes what the task sees.
+func TestEditsOfLinkedStage(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	const jobs = `job "x" {
+  split { rows = [{ sample = "S", patient = "P" }] }
+  shell = "echo X > o/f"
+  output "o" {}
+}
+job "y" {
+  input "i" { source = "job://x/o" }
+  split { from = "i" }
+  shell = "echo Y > o/f"
+  output "o" {}
+}
+job "both" {
+  input %q { source = "job://x/o" }
+  input %q { source = "job://y/o" }
+  split {
+    from     = ["a", "b"]
+    group_by = %q
+  }
+  shell = "echo ${item.key} $(cat a/* b/*) > o/f"
+  output "o" {}
+}`
+	for _, c := range [][4]string{{"a", "b", "sample", "S X Y\n"}, {"b", "a", "sample", "S Y X\n"}, {"b", "a", "patient", "P Y X\n"}} {
+		p.write("p.hcl", fmt.Sprintf(jobs, c[0], c[1], c[2]))
+		if got := p.script("agent run p.hcl -o out; cat out/both/o/f"); got != c[3] {
+			t.Errorf("%q: got %q, want %q", c[:3], got, c[3])
+		}
+	}
+}
+
+// TestGroupsOfEqualItems: two inputs have a file of the same name, and those are different samples.
+func TestGroupsOfEqualItems(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("a/x", "A")
+	p.write("b/x", "B")
+	p.write("p.hcl", `job "first" {
+  input "a" { source = "a" }
+  input "b" { source = "b" }
+  split { glob = "/*/*" }
+  shell = "cat ${item.path} > o/f"
+  output "o" { intermediate = true }
+}
+job "second" {
+  input "i" { source = "job://first/o" }
+  split {
+    from     = "i"
+    group_by = "item"
+  }
+  shell = "cat i/* > o/f"
+  output "o" {}
+}`)
+	if out := p.run("state", 3, "run", "p.hcl"); !strings.Contains(out, `both have the item "x"`) {
+		t.Errorf("got\n%s\nwant an error about the two files", out)
 	}
 }
 

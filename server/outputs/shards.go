@@ -2,6 +2,7 @@ package outputs
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/server/state"
@@ -52,11 +53,19 @@ func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, 
 			}
 			read.Total++
 			if read.Total <= maxAtoms {
-				read.Atoms = append(read.Atoms, sheaf.Atom{Path: a.Path, Input: a.Input, Size: a.Size, Dir: a.Dir, Identity: a.Identity()})
+				read.Atoms = append(read.Atoms, publicAtom(a))
 			}
 		}
 		return yield(read)
 	})
+}
+
+// publicAtom returns an atom for users. A member has the names that the task sees, and the number of its upstream partition.
+func publicAtom(a *shard.Atom) sheaf.Atom {
+	if m, ok := shard.ParseMember(a.Tag); ok {
+		return sheaf.Atom{Path: a.Path + "/" + m.Prefix + "*", Input: a.Input, Dir: true, Identity: "partition:" + strconv.Itoa(m.Partition)}
+	}
+	return sheaf.Atom{Path: a.Path, Input: a.Input, Size: a.Size, Dir: a.Dir, Identity: a.Identity()}
 }
 
 func hasShards(job *sheaf.Job) bool {

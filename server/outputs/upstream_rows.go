@@ -33,6 +33,11 @@ func UpstreamRows(ctx context.Context, chunks Chunks, snap *state.Snapshot, job 
 			}
 		}
 	}
+	if slices.Contains(job.Split.GroupColumns(), sheaf.ItemColumn) {
+		if err := checkItems(ctx, chunks, snap.Run(cmp.Or(upstream.Runs[0].Stage.First, ids[0]))); err != nil {
+			return nil, err
+		}
+	}
 	if job.Split.Glob != "" {
 		stages[0].Listed = upstream.Listed
 	}
@@ -55,12 +60,35 @@ func UpstreamRows(ctx context.Context, chunks Chunks, snap *state.Snapshot, job 
 	return table, err
 }
 
+// checkItems rejects a first run of files in which two partitions have the same item, because a group would merge them. r may be nil.
+func checkItems(ctx context.Context, chunks Chunks, r *state.Run) error {
+	if r == nil || r.Partitions == nil || r.Job.Split.HasRows() {
+		return nil
+	}
+	stage, err := readStage(ctx, chunks, r)
+	if err != nil {
+		return err
+	}
+	seen := make(map[string]int, len(stage.Rows))
+	for p, item := range stage.Rows {
+		if other, isKnown := seen[item]; isKnown {
+			return sheaf.Invalid.Errorf("partitions %d and %d of job %q both have the item %q, so group_by cannot tell them apart", other, p,
+				r.Job.Name, item).WithField("split.group_by").WithHint("split one input, or name the samples in a sheet")
+		}
+		seen[item] = p
+	}
+	return nil
+}
+
 // readStage reads the row of each partition of a run.
 func readStage(ctx context.Context, chunks Chunks, r *state.Run) (*rows.Stage, error) {
 	n := r.Partitions.Len()
 	stage := &rows.Stage{Job: r.Job, Origin: string(r.PartitionsFrom()), Rows: make([]string, 0, n)}
 	for first := 0; first < n; first += rowsPerScan {
 		err := ScanShards(ctx, chunks, r, first, min(rowsPerScan, n-first), 1, func(s ShardInfo) error {
+			if r.Job.Split.HasRows() && strings.Count(s.Key, "\t") != len(r.Job.Split.Columns())-1 {
+				return sheaf.Internal.Errorf("partition %d of run %s does not have a value for each column", s.Partition, r.ID)
+			}
 			stage.Rows = append(stage.Rows, rowKey(r.Job, s))
 			return nil
 		})

@@ -336,8 +336,8 @@ func (d *differ) compare(m manifests, v *shard.View, previous map[string]formerA
 	var added, changed, touched []string
 	for i := range v.Atoms {
 		a := &v.Atoms[i]
-		if _, isMember := shard.ParseMember(a.Tag); isMember { // all have one path
-			continue
+		if _, isMember := shard.ParseMember(a.Tag); isMember || a.Input == "" && m.job.Split.HasRows() {
+			continue // members and placeholders are no files
 		}
 		isLocal := func(in sheaf.Input) bool { return (in.Name == a.Input || a.Input == "") && shard.IsLocal(in) }
 		now, isDigest := newFormerAtom(a)

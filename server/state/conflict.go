@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -41,6 +43,8 @@ func (s *Snapshot) Conflict(r *Run) *sheaf.OutputConflict {
 // Public returns the API form of the conflict.
 func (c *Conflict) Public(job *sheaf.Job) *sheaf.OutputConflict {
 	x := &sheaf.OutputConflict{Output: c.Output, Path: string(c.Path), Partitions: c.Partitions, Directory: c.Directory}
-	x.Message = x.Text() + ", and they cannot be merged; " + x.HintFor(job.MergeOf(c.Output), job.Split.HasRows())
+	output := sheaf.Output{Merge: job.MergeOf(c.Output),
+		Intermediate: slices.ContainsFunc(job.Outputs, func(o sheaf.Output) bool { return o.Name == c.Output && o.Intermediate })}
+	x.Message = x.Text() + ", and they cannot be merged; " + x.HintFor(output, job.Split.HasRows())
 	return x
 }

@@ -130,9 +130,11 @@ func (b *Builder) completeStages(ctx context.Context, jobs []*sheaf.Job, dir str
 	if err != nil {
 		return err
 	}
-	if err := jobspec.CheckStages(jobs); err != nil {
+	warnings, err := jobspec.CheckStages(jobs)
+	if err != nil {
 		return exit.Usagef("%s", phrase.WithHint(err))
 	}
+	b.UI.Warn(warnings...)
 	return nil
 }
 

@@ -72,11 +72,10 @@ func Merge(ctx context.Context, outputs []sheaf.Output, partitions iter.Seq2[Par
 	rules := make([]rule, len(outputs))
 	byName := make(map[string]int, len(outputs))
 	for i, o := range outputs {
-		r, err := newRule(o)
+		r, err := newRule(o, opts.HasRows)
 		if err != nil {
 			return Summary{}, err
 		}
-		r.hasRows = opts.HasRows
 		rules[i], byName[o.Name] = r, i
 	}
 	m := merger{ctx: ctx, rules: rules, opts: opts, nodeIDs: map[sheaf.NodeID]uint32{}}

@@ -14,11 +14,13 @@ import (
 type rule struct {
 	name, merge, conflict string
 	header                int
-	checksTables, hasRows bool
+	checksTables          bool
+	hint                  string // for a conflict
 }
 
-func newRule(o sheaf.Output) (rule, error) {
+func newRule(o sheaf.Output, hasRows bool) (rule, error) {
 	r := rule{name: o.Name, merge: cmp.Or(o.Merge, sheaf.MergeUnion), conflict: cmp.Or(o.OnConflict, sheaf.ConflictError)}
+	r.hint = sheaf.OutputConflict{}.HintFor(o, hasRows)
 	if r.merge == sheaf.MergeConcat {
 		r.header, r.checksTables = o.Header, output.ChecksTables(o)
 	}
@@ -44,7 +46,7 @@ func (r rule) conflictError(path string, a, b uint32, relation string) error {
 		detail = fmt.Sprintf("is the new name for a file of partition %d, but already exists", a)
 	}
 	return sheaf.Conflict.Errorf("merge output %q: %q %s", r.name, output.Clip(path), detail).WithField("output." + r.name).
-		WithHint(sheaf.OutputConflict{}.HintFor(r.merge, r.hasRows))
+		WithHint(r.hint)
 }
 
 // group has the items of one path. One of them waits until all items below the path are known.

@@ -36,7 +36,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 		addf("it comes after runs that have not succeeded yet: %s", describeRuns(snap, r.WaitsFor))
 	}
 	if c := r.Counts(); r.Stage.AwaitsEnd && len(r.WaitsFor) == 0 && c.Assigned == 0 && c.Pending == c.Waiting && !r.Split.Active {
-		addf("it waits for the runs upstream: %s", describeRuns(snap, r.Stage.Upstream))
+		addf("it waits for the runs upstream: %s", describeRuns(snap, slices.Compact(slices.Sorted(slices.Values(r.Stage.Upstream)))))
 	}
 	firstPassing := len(waits) // from here on, the reasons pass by themselves
 	nowMs := e.Clock.NowMs()
