@@ -65,7 +65,8 @@ linters:
                   "!**/server/leader/conflict/*_test.go", # they compare it with the merge
                   "!**/server/multiregion/relay/home.go"] # it passes uploads and results to other regions, which reach no client here
           list-mode: lax
-          allow: [github.com/sheaf-run/agent/data/shard] # pure: the form of manifests, which runs are compared by
+          # They are pure: the form of manifests, which runs are compared by, and the rows of stages.
+          allow: [github.com/sheaf-run/agent/data/shard, github.com/sheaf-run/agent/data/rows]
           deny:
             - {pkg: github.com/sheaf-run/agent/client, desc: "servers and clients meet only on the wire"}
             - {pkg: github.com/sheaf-run/agent/drivers, desc: "servers run no tasks"}

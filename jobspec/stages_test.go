@@ -12,8 +12,8 @@ import (
 func chainOf(t *testing.T, stages ...[2]string) []*sheaf.Job {
 	text := "job \"s0\" {\nsplit { rows = [{ sample = \"a\", rep = \"1\" }] }\nshell = \"true\"\noutput \"o\" {}\n}\n"
 	for i, s := range stages {
-		text += fmt.Sprintf("job \"s%d\" {\ninput \"i\" { source = \"job://s%d/o\" }\nsplit {\n%s\n}\n%s\nshell = \"true\"\noutput \"o\" {}\n}\n",
-			i+1, i, s[0], s[1])
+		text += fmt.Sprintf("job \"s%d\" {\ninput \"i\" { source = \"job://s%d/o\" }\nsplit {\n%s\n}\n%s\n"+
+			"shell = \"true\"\noutput \"o\" {}\n}\n", i+1, i, s[0], s[1])
 	}
 	jobs, _, ds := evaluate(Source{Name: "p.hcl", Dir: "/", Data: []byte(text)}, Options{}, maxJobs)
 	if len(ds) > 0 {

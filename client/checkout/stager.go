@@ -42,7 +42,8 @@ func (s *stager) stage(ctx context.Context, job *sheaf.Job, all sheaf.Shard) ([]
 		return nil, err
 	}
 	for _, m := range tree.Mounts {
-		if slices.ContainsFunc(atoms, func(a sheaf.Atom) bool { return a.Path == m.Target && a.Identity == "" && !job.Split.IsFrom(a.Input) }) {
+		isUnlisted := func(a sheaf.Atom) bool { return a.Path == m.Target && a.Identity == "" && !job.Split.IsFrom(a.Input) }
+		if slices.ContainsFunc(atoms, isUnlisted) {
 			s.warnIfNewer(m)
 		}
 	}

@@ -61,8 +61,8 @@ func (c *collection) checkBlankName(files []sheaf.File) *collectError {
 		}
 		for _, cell := range c.job.Split.NameValues(c.shard.Key) {
 			if cell.Value == "" && c.job.Task.NamesColumn(cell.Name) {
-				return &collectError{sheaf.FailOutput, fmt.Sprintf("its cell in column %q is empty, and it has written only hidden files to "+
-					"output %q, such as %q: fill in the cell", cell.Name, o.Name, output.Clip(files[first].Path))}
+				return &collectError{sheaf.FailOutput, fmt.Sprintf("its cell in column %q is empty, and it has written only hidden "+
+					"files to output %q, such as %q: fill in the cell", cell.Name, o.Name, output.Clip(files[first].Path))}
 			}
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path"
-	"sort"
+	"slices"
 	"strings"
 
 	"encoding/binary"
@@ -127,7 +127,7 @@ func DecodeCommitted(encoded, digest []byte, attempt sheaf.Part) (Manifest, erro
 
 // Lines is [MergeOne] for a decoded manifest. It leaves out the paths that do not begin with prefix, unless a link may lead to them.
 func (m Manifest) Lines(output, prefix string, attempt sheaf.Part) (lines []byte) {
-	first := sort.Search(len(m.Files), func(i int) bool { f := &m.Files[i]; return f.Output > output || f.Output == output && f.Path >= prefix })
+	first, _ := slices.BinarySearchFunc(m.Files, sheaf.File{Output: output, Path: prefix}, Compare)
 	for _, f := range m.Files[first:] {
 		if f.Output != output || !strings.HasPrefix(f.Path, prefix) {
 			break

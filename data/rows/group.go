@@ -23,7 +23,8 @@ type grouper struct {
 
 func newGrouper(job *sheaf.Job) *grouper {
 	columns := job.Split.Columns()
-	return &grouper{columns: columns, by: positions(columns, job.Split.GroupColumns()), strict: job.HasSamples(), index: map[string]uint32{}}
+	return &grouper{columns: columns, by: positions(columns, job.Split.GroupColumns()), strict: job.HasSamples(),
+		index: map[string]uint32{}}
 }
 
 // positions returns the index of each name among some columns, or -1.

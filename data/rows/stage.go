@@ -152,8 +152,8 @@ func (d *derivation) eachSwept(yield func(entry int, row []string) error) error 
 	for i, name := range d.columns {
 		switch isAdded := slices.Contains(added, name); {
 		case isAdded && slices.Contains(first.key, name):
-			return sheaf.Invalid.Errorf("the split adds the column %q, which the rows of input %q have already", name, first.inputs[0].Name).
-				WithField("split").WithHint("rename one of them, or gather these rows in a stage before this one")
+			return sheaf.Invalid.Errorf("the split adds the column %q, which the rows of input %q have already", name,
+				first.inputs[0].Name).WithField("split").WithHint("rename one of them, or gather these rows in a stage before this one")
 		case !isAdded && from[i] < 0:
 			return sheaf.Invalid.Errorf("job %q has no column %q", first.inputs[0].stage.Job.Name, name).WithField("split.from").
 				WithHint(resubmitHint)

@@ -33,7 +33,8 @@ type testInput struct {
 func derive(split sheaf.Split, script string, inputs ...testInput) (stage *Stage, members []string, err error) {
 	job, first := &sheaf.Job{Name: "next", Split: &split}, inputs[0].stage.Job.Split
 	job.Task.Env, split.From = map[string]string{"X": script}, &sheaf.From{Pairs: true}
-	split.From.Columns, split.From.Key = slices.Concat(first.Columns(), split.AddedColumns()), slices.Concat(first.Key(), split.AddedColumns())
+	split.From.Columns = slices.Concat(first.Columns(), split.AddedColumns())
+	split.From.Key = slices.Concat(first.Key(), split.AddedColumns())
 	var upstream []*Stage
 	for i, x := range inputs {
 		in := sheaf.Input{Name: string(rune('a' + i)), Mount: x.mount, AllowEmpty: x.allowEmpty}
@@ -81,7 +82,8 @@ func TestDerive(t *testing.T) {
 	chromosomes := sheaf.Split{Sweep: []sheaf.Parameter{{Name: "chr", Values: []string{"1..2"}}}}
 	lanes := first("sample,patient,status,lane N1,P1,n,a T2,P2,t,b T1,P1,t,c N2,P2,n,d N1,P1,n,e")
 	samples := after(bySample, testInput{stage: lanes})
-	tumours, normals := testInput{stage: samples, where: sheaf.Cells{"status": "t"}}, testInput{stage: lanes, unless: sheaf.Cells{"status": "t"}}
+	tumours := testInput{stage: samples, where: sheaf.Cells{"status": "t"}}
+	normals := testInput{stage: lanes, unless: sheaf.Cells{"status": "t"}}
 	partner := testInput{stage: samples, where: sheaf.Cells{"status": "n", "patient": "${row.patient}"}}
 	scattered, replicates := after(chromosomes, tumours), first("sample,lane A,x A,x")
 	for name, c := range map[string]struct {
@@ -96,7 +98,8 @@ func TestDerive(t *testing.T) {
 		"unless":            {none, "", inputs{normals}, "a0 a3 a4"},
 		"pairs and a sweep": {chromosomes, "", inputs{tumours, partner}, "a1+b3 a1+b3 a2+b0 a2+b0"},
 		"common keys":       {none, "", inputs{{stage: lanes}, {stage: samples}}, "a0+b0 a1+b1 a2+b2 a3+b3 a4+b0"},
-		"a gathered input beside one that is not": {bySample, "", inputs{{stage: scattered}, {stage: samples}}, "1-a0+2-a1+b1 1-a2+2-a3+b2"},
+		"a gathered input beside one that is not": {bySample, "", inputs{{stage: scattered}, {stage: samples}},
+			"1-a0+2-a1+b1 1-a2+2-a3+b2"},
 		"a group's column outside the key": {sheaf.Split{GroupBy: "patient"}, "", inputs{tumours, {stage: samples}},
 			"1-a1+1-b1+2-b3 1-a2+1-b0+2-b2"},
 		"a sweep before the groups": {sheaf.Split{Sweep: chromosomes.Sweep, GroupBy: "chr"}, "", inputs{tumours}, "1-a1+2-a2 1-a1+2-a2"},
@@ -104,15 +107,18 @@ func TestDerive(t *testing.T) {
 			"a1 a2+b2 b0"},
 		"gathered from one mount": {sheaf.Split{GroupBy: "patient"}, "", inputs{tumours, {stage: samples, mount: "/a"}},
 			"1-a1+1-b1+2-b3 1-a2+2-b0+1-b2"},
-		"an optional partner": {none, "", inputs{tumours, {stage: samples, where: sheaf.Cells{"sample": "T1"}, allowEmpty: true}}, "a1 a2+b2"},
-		"replicates":          {none, "", inputs{{stage: replicates}, {stage: replicates}}, "a0+b0 a1+b1"},
+		"an optional partner": {none, "", inputs{tumours, {stage: samples, where: sheaf.Cells{"sample": "T1"}, allowEmpty: true}},
+			"a1 a2+b2"},
+		"replicates": {none, "", inputs{{stage: replicates}, {stage: replicates}}, "a0+b0 a1+b1"},
 
 		"replicates of other partitions": {none, "", inputs{{stage: replicates}, {stage: after(none, testInput{stage: replicates})}},
 			"row 1 (sample=A lane=x) has 2 partners"},
 		"no partner": {none, "", inputs{tumours, {stage: samples, where: sheaf.Cells{"sample": "N1", "patient": "${row.patient}"}}},
 			`row 2 (sample=T2 patient=P2 status=t lane=b) has no partner in input "b", which has no row with sample=N1 patient=P2`},
-		"two partners":      {none, "", inputs{{stage: samples}, {stage: lanes}}, `has 2 partners in input "b": rows 1 and 5 both have sample=N1`},
-		"a mixed column":    {bySample, "${row.lane}", inputs{{stage: lanes}}, `"lane" has several values in one group: "a" in row 1 and "e" in row 5`},
+		"two partners": {none, "", inputs{{stage: samples}, {stage: lanes}},
+			`has 2 partners in input "b": rows 1 and 5 both have sample=N1`},
+		"a mixed column": {bySample, "${row.lane}", inputs{{stage: lanes}},
+			`"lane" has several values in one group: "a" in row 1 and "e" in row 5`},
 		"mixed before":      {none, "$SHEAF_ROW_LANE", inputs{{stage: samples}}, `"a" in row 1 and "e" in row 5`},
 		"mixed elsewhere":   {none, "${row.lane}", inputs{tumours}, "a1 a2"},
 		"mixed in where":    {none, "", inputs{{stage: samples, where: sheaf.Cells{"lane": "a"}}}, `"lane" has several values`},
@@ -175,7 +181,8 @@ func TestArrange(t *testing.T) {
 }
 
 func TestTiesOfTrial(t *testing.T) {
-	same, control := sheaf.Tie{Own: []string{"sample"}, Other: []string{"sample"}}, sheaf.Tie{Own: []string{"control"}, Other: []string{"sample"}}
+	same := sheaf.Tie{Own: []string{"sample"}, Other: []string{"sample"}}
+	control := sheaf.Tie{Own: []string{"control"}, Other: []string{"sample"}}
 	for _, c := range []struct {
 		limit int
 		ties  []sheaf.Tie

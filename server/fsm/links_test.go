@@ -135,7 +135,8 @@ func newLinkedScript(t *testing.T, split sheaf.Split) *script {
 func TestInvalidMembersAreRejected(t *testing.T) {
 	t.Parallel()
 	for name, members := range map[string][][]int{
-		"beyond the run": {{3}}, "descending": {{1, 0}}, "twice": {{1, 1}}, "in two groups": {{0, 1}, {1}}, "a part of a group": {{0, 1}, {0}},
+		"beyond the run": {{3}}, "descending": {{1, 0}}, "twice": {{1, 1}},
+		"in two groups": {{0, 1}, {1}}, "a part of a group": {{0, 1}, {0}},
 	} {
 		s := newLinkedScript(t, sheaf.Split{GroupBy: "k"})
 		s.line("split down n1")

@@ -16,9 +16,10 @@ import (
 // rowsPerScan bounds the chunks of a manifest that are in memory at a time.
 const rowsPerScan = 1 << 16
 
-// UpstreamRows returns the chunks of the table of a downstream job. In a linked job, the atoms of each row are its members. ids has a run for
-// each of [sheaf.Job.FromInputs].
-func UpstreamRows(ctx context.Context, chunks Chunks, snap *state.Snapshot, job *sheaf.Job, ids []sheaf.RunID) (table []shard.Chunk, err error) {
+// UpstreamRows returns the chunks of the table of a downstream job. In a linked job, the atoms of each row are its members. ids has a run
+// for each of [sheaf.Job.FromInputs].
+func UpstreamRows(ctx context.Context, chunks Chunks, snap *state.Snapshot, job *sheaf.Job,
+	ids []sheaf.RunID) (table []shard.Chunk, err error) {
 	upstream := snap.Upstream(ids, nil)
 	if upstream == nil {
 		return nil, sheaf.Unavailable.New("the upstream run has no partitions")

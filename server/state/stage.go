@@ -15,7 +15,7 @@ type Stage struct {
 	Depth    int           `json:"depth,omitempty"`    // the number of stages before it
 
 	// The other fields follow the upstream runs.
-	AwaitsSplit bool   `json:"awaitsSplit,omitempty"` // one is not split yet, not compared with earlier runs, or has not ended and is globbed
+	AwaitsSplit bool   `json:"awaitsSplit,omitempty"` // one is not yet split and compared, or a glob awaits its end
 	AwaitsEnd   bool   `json:"awaitsEnd,omitempty"`   // one has not ended, so its outputs may change
 	Error       string `json:"error,omitempty"`       // one has failed, and so will this run
 	Excused     int    `json:"excused,omitempty"`     // partitions that are skipped for failures which they tolerate
