@@ -123,11 +123,12 @@ func TestDerive(t *testing.T) {
 		"mixed elsewhere":   {none, "${row.lane}", inputs{tumours}, "a1 a2"},
 		"mixed in where":    {none, "", inputs{{stage: samples, where: sheaf.Cells{"lane": "a"}}}, `"lane" has several values`},
 		"mixed in group_by": {sheaf.Split{GroupBy: "lane"}, "", inputs{{stage: samples}}, `"lane" has several values`},
-		"an unknown column": {none, "", inputs{{stage: lanes, unless: sheaf.Cells{"state": "t"}}}, `selects by "state", which is no column`},
-		"an empty key":      {bySample, "", inputs{{stage: first("sample,lane A,x ,y")}}, `row 2 (sample="" lane=y) has an empty cell`},
-		"no row":            {none, "", inputs{{stage: lanes, where: sheaf.Cells{"status": "T"}}}, "selects none of the 5 rows"},
-		"a swept key":       {chromosomes, "", inputs{{stage: scattered}}, `adds the column "chr"`},
-		"different keys":    {none, "", inputs{{stage: lanes}, {stage: samples, mount: "/a"}}, "share a mount, but the rows"},
+		"an unknown column": {none, "", inputs{{stage: lanes, unless: sheaf.Cells{"state": "t"}}},
+			`selects by "state", which is no column`},
+		"an empty key":   {bySample, "", inputs{{stage: first("sample,lane A,x ,y")}}, `row 2 (sample="" lane=y) has an empty cell`},
+		"no row":         {none, "", inputs{{stage: lanes, where: sheaf.Cells{"status": "T"}}}, "selects none of the 5 rows"},
+		"a swept key":    {chromosomes, "", inputs{{stage: scattered}}, `adds the column "chr"`},
+		"different keys": {none, "", inputs{{stage: lanes}, {stage: samples, mount: "/a"}}, "share a mount, but the rows"},
 	} {
 		_, members, err := derive(c.split, c.script, c.inputs...)
 		got := strings.Join(members, " ")

@@ -63,7 +63,8 @@ func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, 
 // publicAtom returns an atom for users. A member has the names that the task sees, and the number of its upstream partition.
 func publicAtom(a *shard.Atom) sheaf.Atom {
 	if m, ok := shard.ParseMember(a.Tag); ok {
-		return sheaf.Atom{Path: a.Path + "/" + m.Prefix + "*", Input: a.Input, Dir: true, Identity: "partition:" + strconv.Itoa(m.Partition)}
+		return sheaf.Atom{Path: a.Path + "/" + m.Prefix + "*", Input: a.Input, Dir: true,
+			Identity: "partition:" + strconv.Itoa(m.Partition)}
 	}
 	return sheaf.Atom{Path: a.Path, Input: a.Input, Size: a.Size, Dir: a.Dir, Identity: a.Identity()}
 }

@@ -73,8 +73,8 @@ func checkItems(ctx context.Context, chunks Chunks, r *state.Run) error {
 	seen := make(map[string]int, len(stage.Rows))
 	for p, item := range stage.Rows {
 		if other, isKnown := seen[item]; isKnown {
-			return sheaf.Invalid.Errorf("partitions %d and %d of job %q both have the item %q, so group_by cannot tell them apart", other, p,
-				r.Job.Name, item).WithField("split.group_by").WithHint("split one input, or name the samples in a sheet")
+			return sheaf.Invalid.Errorf("partitions %d and %d of job %q both have the item %q, so group_by cannot tell them apart",
+				other, p, r.Job.Name, item).WithField("split.group_by").WithHint("split one input, or name the samples in a sheet")
 		}
 		seen[item] = p
 	}
