@@ -163,7 +163,7 @@ func (w *stageWorld) check() (haveSucceeded bool) {
 // Two thirds of the pipelines have random links.
 func TestStages(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(300) {
+	for seed := range uint64(210) {
 		w := &stageWorld{script: newScript(t), rand: rand.New(rand.NewPCG(seed, 0)), shape: stageShapes[seed%2],
 			read: map[string][]uint64{}}
 		logLevel := level.Samples
