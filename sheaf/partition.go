@@ -84,7 +84,7 @@ type Partition struct {
 	Output     string             `json:"output_digest,omitempty"`     // sha256 of the output manifest, hex
 	MadeBy     *MadeBy            `json:"made_by,omitempty"`           // the source of a reused output
 	File       *FailedInput       `json:"file,omitempty"`              // its first file, if that was requested
-	Skipped    bool               `json:"skipped,omitempty"`           // it is cancelled because a partition that it reads has not succeeded
+	Skipped    bool               `json:"skipped,omitempty"`           // it is cancelled because one that it reads has not succeeded
 	SkippedFor *UpstreamPartition `json:"skipped_for,omitempty"`       // the failed partition of an earlier stage that is the cause
 }
 

@@ -40,7 +40,10 @@ func (m *mount) open(job *sheaf.Job, isFirst bool) error {
 	m.columns, m.key = split.StageColumns(), split.Key()
 	known := map[string][]int32{} // the entries of earlier inputs, by their key
 	for i, in := range m.inputs {
-		if err := cmp.Or(m.checkShared(in), m.add(in, known)); err != nil {
+		if err := m.checkShared(in); err != nil {
+			return err
+		}
+		if err := m.add(in, known); err != nil {
 			return err
 		}
 		if i < len(m.inputs)-1 {

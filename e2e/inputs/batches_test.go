@@ -104,9 +104,9 @@ func testRowBatches(t *testing.T, a *harness.Agent) {
 	if !slices.Equal(got, want) {
 		t.Errorf("max_bytes: got %q, want %q", got, want)
 	}
-	s := a.WaitRun(submitExec(t, a, spec(`group_by = "group"`), small), "the run has ended", harness.Finished)
-	if !strings.Contains(s.Error, "not consecutive") {
-		t.Errorf("a group that returns: got %q, want an error", s.Error)
+	got, want = stdouts(t, a, submitExec(t, a, spec(`group_by = "group"`), small)), []string{"<1><-1]><-long]>", "<2><-2]>", "<><-]>"}
+	if !slices.Equal(got, want) {
+		t.Errorf("a group that returns: got %q, want %q", got, want)
 	}
 }
 
