@@ -125,11 +125,11 @@ func TestDerive(t *testing.T) {
 		"mixed in group_by": {sheaf.Split{GroupBy: "lane"}, "", inputs{{stage: samples}}, `"lane" has several values`},
 		"an unknown column": {none, "", inputs{{stage: lanes, unless: sheaf.Cells{"state": "t"}}},
 			`selects by "state", which is no column`},
-		"an empty key":              {bySample, "", inputs{{stage: first("sample,lane A,x ,y")}}, `row 2 (sample="" lane=y) has an empty cell`},
-		"no row":                    {none, "", inputs{{stage: lanes, where: sheaf.Cells{"status": "T"}}}, "selects none of the 5 rows"},
-		"a swept key":               {chromosomes, "", inputs{{stage: scattered}}, `adds the column "chr"`},
-		"a key that the next lacks": {none, "", inputs{{stage: scattered}, {stage: samples, mount: "/a"}}, "share a mount, but the rows"},
-		"different keys":            {none, "", inputs{{stage: lanes}, {stage: samples, mount: "/a"}}, "share a mount, but the rows"},
+		"an empty key":   {bySample, "", inputs{{stage: first("sample,lane A,x ,y")}}, `row 2 (sample="" lane=y) has an empty cell`},
+		"no row":         {none, "", inputs{{stage: lanes, where: sheaf.Cells{"status": "T"}}}, "selects none of the 5 rows"},
+		"a swept key":    {chromosomes, "", inputs{{stage: scattered}}, `adds the column "chr"`},
+		"a missing key":  {none, "", inputs{{stage: scattered}, {stage: samples, mount: "/a"}}, "share a mount, but the rows"},
+		"different keys": {none, "", inputs{{stage: lanes}, {stage: samples, mount: "/a"}}, "share a mount, but the rows"},
 	} {
 		_, members, err := derive(c.split, c.script, c.inputs...)
 		got := strings.Join(members, " ")
