@@ -52,11 +52,11 @@ func Open(ctx context.Context, job *sheaf.Job, s *sheaf.Shard, inputs []stage.In
 	return opened, err
 }
 
-// nothing is a source without files.
-type nothing struct{ source.NotLocal }
+// emptySource has no files.
+type emptySource struct{ source.NotLocal }
 
 // List lists no entries.
-func (nothing) List(context.Context, source.Scope, func([]sheaf.Entry) error) error { return nil }
+func (emptySource) List(context.Context, source.Scope, func([]sheaf.Entry) error) error { return nil }
 
 // openMount opens the members of the inputs of a from that have one mount.
 func openMount(ctx context.Context, job *sheaf.Job, s *sheaf.Shard, mount string, from source.Config) (stage.Source, error) {
@@ -72,7 +72,7 @@ func openMount(ctx context.Context, job *sheaf.Job, s *sheaf.Shard, mount string
 			members = appendMembers(members, job, s, in)
 		}
 	}
-	var src stage.Source = nothing{}
+	var src stage.Source = emptySource{}
 	isEmpty := true
 	if members != nil {
 		union := from.Members(members)

@@ -160,14 +160,14 @@ func (w *stageWorld) check() (haveSucceeded bool) {
 }
 
 // TestStages: in any order of results, losses and retries, a stage ends only with outputs of the present inputs, and all stages end.
-// Two thirds of the pipelines have random links.
+// The later half of the pipelines has random links.
 func TestStages(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(210) {
+	for seed := range uint64(290) {
 		w := &stageWorld{script: newScript(t), rand: rand.New(rand.NewPCG(seed, 0)), shape: stageShapes[seed%2],
 			read: map[string][]uint64{}}
 		logLevel := level.Samples
-		if seed%3 > 0 {
+		if seed >= 150 {
 			w.links, logLevel = randomLinks(w.rand, w.shape), level.Groups
 		}
 		for _, line := range []string{"node n1", "joined n1", fmt.Sprint("level ", logLevel)} {
