@@ -23,7 +23,7 @@ const (
 type redialer struct {
 	connect func(context.Context) (net.Conn, error)
 
-	started, failed atomic.Int64 // counts of attempts; failed does not include failed handshakes
+	started, failed atomic.Int64 // the numbers of the last attempts that began, and that failed before a handshake
 	stalledAt       atomic.Int64 // their sum when a call last timed out
 }
 
@@ -44,10 +44,10 @@ func (r *redialer) options() []grpc.DialOption {
 }
 
 func (r *redialer) dial(ctx context.Context, _ string) (net.Conn, error) {
-	r.started.Add(1)
+	attempt := r.started.Add(1)
 	conn, err := r.connect(ctx)
 	if err != nil {
-		r.failed.Add(1)
+		r.failed.Store(attempt)
 	}
 	return conn, err
 }
@@ -58,8 +58,8 @@ func (r *redialer) redial(ctx context.Context, conn *grpc.ClientConn) {
 	if conn.GetState() != connectivity.TransientFailure {
 		return
 	}
-	started, failed := r.started.Load(), r.failed.Load()
-	if r.stalledAt.Load() == started+failed {
+	started := r.started.Load()
+	if r.stalledAt.Load() == started+r.failed.Load() {
 		conn.ResetConnectBackoff()
 		return
 	}
@@ -70,9 +70,9 @@ func (r *redialer) redial(ctx context.Context, conn *grpc.ClientConn) {
 		poll, cancel := context.WithTimeout(ctx, redialPoll)
 		changed := conn.WaitForStateChange(poll, connectivity.TransientFailure)
 		cancel()
-		if changed || ctx.Err() != nil || r.failed.Load() != failed {
+		if changed || ctx.Err() != nil || r.failed.Load() > started {
 			return
 		}
 	}
-	r.stalledAt.Store(r.started.Load() + failed)
+	r.stalledAt.Store(r.started.Load() + r.failed.Load())
 }

@@ -3,11 +3,15 @@ package wire_test
 import (
 	"context"
 	"net"
+	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/sheaf-run/agent/internal/network/wire"
@@ -67,4 +71,41 @@ func TestCallRedials(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The failure of an attempt that began before the call says nothing about the peer now.
+func TestCallOutlastsEarlierAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := bufconn.Listen(1 << 16)
+		server := grpc.NewServer()
+		defer server.Stop()
+		go func() { _ = server.Serve(l) }()
+		var attempts atomic.Int64
+		mayFail := make(chan struct{})
+		conn, err := wire.DialThrough("peer", func(ctx context.Context) (net.Conn, error) {
+			switch attempts.Add(1) {
+			case 1:
+				return nil, syscall.ECONNREFUSED
+			case 2:
+				<-mayFail
+				return nil, syscall.ECONNREFUSED
+			}
+			return l.DialContext(ctx)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conn.Connect()
+		synctest.Wait()
+		conn.ResetConnectBackoff()
+		synctest.Wait()
+		ended := make(chan error)
+		go func() { ended <- conn.Invoke(t.Context(), "/test.Missing/Method", &emptypb.Empty{}, &emptypb.Empty{}) }()
+		synctest.Wait()
+		close(mayFail)
+		if err := <-ended; status.Code(err) != codes.Unimplemented {
+			t.Errorf("got %v after %d attempts, want Unimplemented", err, attempts.Load())
+		}
+	})
 }
